@@ -68,6 +68,9 @@ def _entry(test: Any, name: str) -> dict[str, Any]:
     entry = {**spec.as_dict(), "fixtures": fixtures, "function": name}
     del entry["suite"]  # it follows from the id
 
+    entry["tags"] = spec.tags
+    entry["trial"] = spec.trial and vars(spec.trial)
+
     rule = resource_rule_of(function)
     if rule:
         entry["kind"] = [rule.api_version, rule.kind]

@@ -95,6 +95,7 @@ _CODES = {cause.code for cause in _CAUSES}
         "ingresses.networking.k8s.io",
         "poddisruptionbudgets.policy",
     ],
+    tags=["assumed-by-rehearsals", "data-directory"],
 )
 def check_settings(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
     """Database servers without replication (LNT-016) are a problem if one cluster IP leads to all of

@@ -223,6 +223,7 @@ def _rebalance(sample: Sample) -> Arrival:
     controls=CHANGE_CONTROLS,
     clusters=3,
     causes=[Cause("federation-does-not-survive-loss")],
+    tags=["real-failover"],
 )
 def check_member_loss(member_loss: MemberLoss, judge: Judge) -> None:
     """The check passes if, after the member with the most replicas goes down, all replicas are ready

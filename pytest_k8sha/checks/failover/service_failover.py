@@ -240,6 +240,7 @@ def served_again(judge: Judge, trial: Trial, goals: Objectives) -> None:
     controls=DRILL_CONTROLS,
     clusters=2,
     causes=[Cause("failover-loses-data")],
+    tags=["real-failover"],
 )
 def check_data_loss(failover: DrillEnvironment, workload_lost: Trial, judge: Judge) -> None:
     """The check fails when acknowledged writes are lost beyond `rpo`, altered or duplicated.

@@ -13,6 +13,7 @@ from pytest_k8sha.checks.restore.controls import BACKUP, RESTORE
 from pytest_k8sha.clusters.kube import normalize
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.catalogue.declaration import Cause, check
+from pytest_k8sha.core.catalogue.tags import FaultTrial
 from pytest_k8sha.core.errors import (
     ApiError,
     FileProblem,
@@ -369,6 +370,8 @@ def complete(judge: Judge, inspection: BackupInspection) -> None:
     remedy="Add what the refused or missing object needs, such as the definition of its kind.",
     controls=RESTORE,
     causes=[Cause("manifest-backup-not-restorable")],
+    tags=["real-restore"],
+    trial=FaultTrial("restore", objects_only=True, suggested=True),
 )
 def check_restores(
     manifest_backup: BackupInspection, scratch: Cluster, restore_plan: Plan, judge: Judge

@@ -61,6 +61,7 @@ CLAIM_SOURCES: ExtensionPoint[ClaimSource] = ExtensionPoint(
             "{object} did not get the same files back from a restore",
         )
     ],
+    tags=["real-restore"],
 )
 def check_restored_claims(cluster: Cluster, restore_plan: Plan, judge: Judge) -> None:
     """The check compares the content, mode, owner and link target of each file, except `lost+found`. A

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, cast
 from pytest_k8sha.core.catalogue import index_file
 from pytest_k8sha.core.catalogue.declaration import Cause, CheckSpec, spec_of
 from pytest_k8sha.core.catalogue.system_checks import third_party_checks
+from pytest_k8sha.core.catalogue.tags import FaultTrial, Tag
 from pytest_k8sha.core.model import Impact, Severity
 
 if TYPE_CHECKING:
@@ -38,6 +39,24 @@ def bundled_checks() -> Mapping[str, CheckSpec]:
     return {check_id: _spec_from(entry) for check_id, entry in entries.items()}
 
 
+@cache
+def prefixes_of(*groups: str) -> tuple[str, ...]:
+    """Returns how the ids of some groups of checks start. A group is a `Tag`, or a prefix such as ``AVL-DBS-``."""
+    prefixes: list[str] = []
+    for group in groups:
+        if isinstance(group, Tag):
+            prefixes += [spec.id for spec in bundled_checks().values() if group in spec.tags]
+        else:
+            prefixes.append(group)
+    return tuple(prefixes)
+
+
+@cache
+def declared_trials() -> Mapping[str, FaultTrial]:
+    """Returns the fault of each bundled check that declares one, by id."""
+    return {spec.id: spec.trial for spec in bundled_checks().values() if spec.trial}
+
+
 def function_of(check_id: str) -> str:
     """Returns ``MODULE:NAME`` of a bundled check's function; empty for any other check."""
     entry = index_file.read()["checks"].get(check_id)
@@ -59,6 +78,9 @@ def _spec_from(entry: dict[str, Any]) -> CheckSpec:
     fields["severity"] = Severity.parse(entry["severity"])
     fields["impact"] = Impact.parse(entry["impact"])
     fields["causes"] = tuple(Cause(**cause) for cause in entry.get("causes", ()))
+    fields["tags"] = tuple(map(Tag, entry.get("tags", ())))
+    if "trial" in entry:
+        fields["trial"] = FaultTrial(**entry["trial"])
     if "on_manifests" in entry:
         fields["on_manifests"] = partial(_run_on_manifests, entry["on_manifests"])
 

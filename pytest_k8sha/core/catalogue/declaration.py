@@ -13,6 +13,7 @@ from pathlib import Path
 from types import FunctionType
 from typing import TYPE_CHECKING, Any, Literal, cast, get_args
 
+from pytest_k8sha.core.catalogue.tags import FaultTrial, Tag
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Impact, Severity
 from pytest_k8sha.core.settings import bundled
@@ -94,6 +95,8 @@ class CheckSpec:
     on_copy: OnCopy = ""
     on_manifests: Callable[[Any], Iterable[Finding]] | None = field(default=None, compare=False)
     needs_cluster: str = ""
+    tags: tuple[Tag, ...] = ()
+    trial: FaultTrial | None = None
     fixtures: tuple[str, ...] = ()
     """The parameters of its function."""
 
@@ -109,7 +112,7 @@ class CheckSpec:
         for key, value in vars(self).items():
             fields[key] = list(value) if isinstance(value, tuple) else value
 
-        del fields["fixtures"]
+        del fields["fixtures"], fields["tags"], fields["trial"]
         fields["severity"] = str(self.severity)
         fields["impact"] = str(self.impact)
         fields["on_manifests"] = bool(self.on_manifests)
@@ -134,6 +137,8 @@ def check[F: Callable[..., Any]](
     on_copy: OnCopy = "",
     on_manifests: Callable[[Any], Iterable[Finding]] | None = None,
     needs_cluster: str = "",
+    tags: Sequence[str] = (),
+    trial: FaultTrial | None = None,
 ) -> Callable[[F], F]:
     """Declares a test function as a check, which gets a verdict and a place in the report::
 
@@ -152,7 +157,7 @@ def check[F: Callable[..., Any]](
     check needs in the role of ``k8sha rbac``, as ``ingresses.networking.k8s.io``; those of its fixtures and of
     ``requires`` are added. ``on_copy`` lets it run on a copy. ``on_manifests`` lets ``k8sha lint`` run it: the function
     gets the manifests and yields findings. For a check of workloads that cannot run there, ``needs_cluster`` says what
-    manifests lack, and the linter lists it as not checked.
+    manifests lack, and the linter lists it as not checked. ``tags`` and ``trial`` count only for bundled checks.
 
     Raises `UsageError` for invalid values.
     """
@@ -162,6 +167,9 @@ def check[F: Callable[..., Any]](
         raise UsageError(
             f"on_copy of {id} is not valid", value=on_copy, allowed=get_args(OnCopy)[1:]
         )
+
+    if not set(tags) <= set(Tag):
+        raise UsageError(f"tags of {id} are not valid", value=repr(tags), allowed=tuple(Tag))
 
     if isinstance(reads, str) or not all(map(_RESOURCE.fullmatch, reads)):
         raise UsageError(
@@ -184,6 +192,8 @@ def check[F: Callable[..., Any]](
         on_copy=on_copy,
         on_manifests=on_manifests,
         needs_cluster=needs_cluster,
+        tags=tuple(map(Tag, tags)),
+        trial=trial,
     )
 
     def mark(function: F) -> F:

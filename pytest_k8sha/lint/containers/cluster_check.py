@@ -53,6 +53,7 @@ RULE = "the pod template has none of the errors that k8sha lint reports for scri
         ),
     ],
     reads=["cronjobs.batch"],
+    tags=["data-directory"],
 )
 def check_templates(inventory: Inventory, namespaces: list[str], judge: Judge) -> None:
     """The check includes the errors of LNT-074 and LNT-075 in the flags of Thanos workloads.

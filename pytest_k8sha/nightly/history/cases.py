@@ -10,8 +10,8 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
+from pytest_k8sha.core.catalogue.check_index import declared_trials
 from pytest_k8sha.nightly.history.fault_table.evidence import identity
-from pytest_k8sha.nightly.history.fault_table.trials import TRIALS
 from pytest_k8sha.results import copies
 from pytest_k8sha.results.fields import moment
 from pytest_k8sha.results.findings import Offender, foreign_clusters
@@ -119,7 +119,9 @@ class _Tonight:
         """The problems and suggestions that the nightly run counts."""
         self.problem_ids = {entry.problem_id for entry in entries if not entry.suggestion}
 
-        is_experiment = [r.impact == "disrupt" or r.check in TRIALS for r in model.results]
+        is_experiment = [
+            r.impact == "disrupt" or r.check in declared_trials() for r in model.results
+        ]
         self.experiments_only = bool(is_experiment) and all(is_experiment)
 
     def uid(self, cluster: str) -> str:

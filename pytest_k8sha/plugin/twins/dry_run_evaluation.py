@@ -6,6 +6,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.catalogue.check_index import prefixes_of
+from pytest_k8sha.core.catalogue.tags import Tag
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.models.rbac.authorizers import Authorizers
@@ -18,8 +20,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.model import ObjectRef
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.models.tenants.tenant import Tenant
-
-_ENDPOINT_CHECKS = ("TEN-HIJ-001", "TEN-HIJ-002")
 
 
 class DryRunEvaluation(Evaluation):
@@ -64,9 +64,9 @@ class DryRunEvaluation(Evaluation):
         binding, subject = grant
 
         # Programs such as Patroni elect their leader through the Endpoints of their namespace.
-        if self._check in _ENDPOINT_CHECKS and subject.kind == "ServiceAccount":
+        if self._check in prefixes_of(Tag.ENDPOINTS) and subject.kind == "ServiceAccount":
             return replace(finding, suggestion=True)
-        if self._check in _ENDPOINT_CHECKS and self._binds_default_role(binding):
+        if self._check in prefixes_of(Tag.ENDPOINTS) and self._binds_default_role(binding):
             return replace(finding, suggestion=True)
         return finding
 

@@ -11,6 +11,8 @@ from pytest_k8sha.clusters.providers.twin.placeholders import PLACEHOLDER
 from pytest_k8sha.clusters.providers.twin.provider import about
 from pytest_k8sha.clusters.providers.twin.resources import DEFINITIONS, RBAC
 from pytest_k8sha.clusters.providers.twin.snapshot import remedy_for
+from pytest_k8sha.core.catalogue.check_index import prefixes_of
+from pytest_k8sha.core.catalogue.tags import Tag
 from pytest_k8sha.core.errors import Inconclusive, K8shaError
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
@@ -50,7 +52,6 @@ _SERVER_READS = {
     ],
 }
 """What the API server decides by. Without its RoleBindings, for example, a copy would deny every request."""
-_READ_ADD_ONS = ("TEN-NET-015", "TEN-POL-006", "TEN-POL-007")
 _WITHOUT_REQUEST = ("permission-granted", "missing-object-quota")
 """The cause codes of admission checks that do not follow from a write."""
 _PLUGINS = {"PodSecurity", "ResourceQuota", "LimitRanger", "ValidatingAdmissionPolicy", "Priority"}
@@ -117,7 +118,7 @@ class Evaluation:
     def revise(self) -> None:
         """Changes the check's findings in place, and adds an inconclusive one for each doubt about a pass."""
         findings = self._judge.findings
-        if self._check in _READ_ADD_ONS and self._log.redacted:
+        if self._check in prefixes_of(Tag.READS_ADD_ONS) and self._log.redacted:
             findings.clear()
             self._judge.tables.clear()
             self._judge.skipped(

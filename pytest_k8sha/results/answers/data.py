@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
+from pytest_k8sha.core.catalogue.tags import Tag
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.text import plural
 from pytest_k8sha.models.backups.tools import NO_TOOL
@@ -14,20 +15,8 @@ from pytest_k8sha.results.labels import listed
 from pytest_k8sha.results.recovery.entry import DataEntry, DataState
 from pytest_k8sha.results.recovery.rows import CHECK as COVERAGE
 
-_RESTORES = (
-    "RST-APP-",
-    "RST-ETC-001",
-    "RST-ETC-003",
-    "RST-ETC-007",
-    "RST-MAN-004",
-    "RST-PGR-",
-    "RST-VEL-003",
-    "RST-VEL-006",
-    "RST-VOL-002",
-    "RST-VOL-003",
-)
-_BACKUPS = (COVERAGE, "RST-CLU-002", "RST-JOB-", "RST-OBJ-001", "RST-VEL-002", "RST-VEL-007")
-"""A problem of these means that a backup is missing, or cannot be restored."""
+_RESTORES = (Tag.REAL_RESTORE, "RST-APP-", "RST-PGR-")
+_BACKUPS = (Tag.BACKUP, "RST-JOB-")
 _DATASTORE = "RST-ETC-009"
 _WITHOUT_ROW = {"inline-volume", "datastore-backup-unknown"}
 _FACTS = {
@@ -37,7 +26,7 @@ _FACTS = {
     DataState.OVERDUE: "there is no recent backup of {}",
     DataState.EXCEEDS_RPO: "the last backup of {} is older than the RPO",
 }
-DEPENDS_ON = ("RST-", "AVL-CFG-001", "AVL-CFG-002", "AVL-DBS-004", "AVL-VOL-002")
+DEPENDS_ON = ("RST-", Tag.DATA_DIRECTORY, "AVL-DBS-004", "AVL-VOL-002")
 
 
 def candidates(observed: RunObservations) -> Iterator[RunAnswer]:

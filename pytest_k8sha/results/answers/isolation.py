@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from pytest_k8sha.core.catalogue.check_index import prefixes_of
+from pytest_k8sha.core.catalogue.tags import Tag
 from pytest_k8sha.core.model import PLATFORM, Verdict
 from pytest_k8sha.core.reason_code import ReasonCode
 from pytest_k8sha.models.workloads.namespaces import is_system
@@ -17,25 +19,20 @@ _PERMISSIONS = "TEN-ACC-001"
 _EVERYONE = "TEN-ACC-011"
 _POD_SECURITY = "TEN-POD-006"
 _POLICIES = "TEN-NET-015"
-_PROBES = ("TEN-NET-002", "TEN-NET-016")
 _REQUIRED = {
     "access to other tenants was not checked": (_PERMISSIONS,),
     "cluster-wide permissions were not checked": ("TEN-ACC-002",),
     "the permissions of all users were not checked": (_EVERYONE,),
     "impersonation was not checked": ("TEN-ESC-003",),
     "access to kubelets was not checked": ("TEN-ESC-006",),
-    "the network was not checked": (_POLICIES, *_PROBES),
+    "the network was not checked": (_POLICIES, Tag.NETWORK_PROBE),
     "Pod Security was not checked": (_POD_SECURITY, "TEN-POD-001"),
     "the storage behind the volumes was not compared": ("TEN-STO-004",),
 }
 """A yes needs one check of each row."""
-_IF_APPLICABLE = ("TEN-ACC-009", "TEN-ACC-010")
-"""These may have no subjects, but must not be left out of the run."""
 _DRY_RUNS = {
-    "TEN-NSP-001": "change namespaces",
-    "TEN-NSP-002": "change namespaces",
-    "TEN-ESC-001": "give itself more permissions",
-    "TEN-ESC-002": "give itself more permissions",
+    Tag.NAMESPACE_CHANGE: "change namespaces",
+    Tag.ESCALATION: "give itself more permissions",
 }
 """A tenant that can do one of these things can remove what keeps it apart."""
 _USE_A_COPY = "it needs the copy that `k8sha check` and `k8sha nightly --whatif` start"
@@ -48,7 +45,7 @@ def candidates(observed: RunObservations) -> Iterator[RunAnswer]:
         yield from _without_neighbours(observed)
 
     # Access that a tenant has is graver than a safeguard that is missing.
-    with_access = observed.problems_of(_PERMISSIONS, *_PROBES)
+    with_access = observed.problems_of(_PERMISSIONS, Tag.NETWORK_PROBE)
     for problem in (*with_access, *observed.problems_of("TEN-")):
         if problem.consequence is Consequence.EXPOSED:
             yield observed.from_problem(ShortAnswer.NO, problem)
@@ -80,7 +77,7 @@ def candidates(observed: RunObservations) -> Iterator[RunAnswer]:
 
 def _unenforced(observed: RunObservations) -> Iterator[RunAnswer]:
     """Policies isolate nothing unless the network plugin enforces them, which a probe shows."""
-    if any(result.verdict is Verdict.PASSED for result in observed.results_of(*_PROBES)):
+    if any(result.verdict is Verdict.PASSED for result in observed.results_of(Tag.NETWORK_PROBE)):
         return
 
     for result in observed.results_of(_POLICIES):
@@ -90,18 +87,18 @@ def _unenforced(observed: RunObservations) -> Iterator[RunAnswer]:
 
 
 def _untried(observed: RunObservations) -> Iterator[RunAnswer]:
-    for check in (*_IF_APPLICABLE, *_DRY_RUNS):
+    for check in prefixes_of(Tag.OPTIONAL_SUBJECTS, *_DRY_RUNS):
         if not observed.results_of(check):
             yield not_known(f"{check} did not run")
 
-    for check, action in _DRY_RUNS.items():
-        for result in observed.results_of(check):
+    for tag, action in _DRY_RUNS.items():
+        for result in observed.results_of(tag):
             if result.reason_code is not ReasonCode.NEEDS_WRITE_ACCESS:
                 continue
 
             # Another authorizer or a proxy may allow what the RBAC of a copy denies.
             if result.subjects.get(Verdict.PASSED):
-                fact = f"no tenant can {action} on the copy, but {check} {result.reason}"
+                fact = f"no tenant can {action} on the copy, but {result.check} {result.reason}"
                 yield not_known(fact, Basis.REHEARSED)
 
             reason = result.reason if result.on_copy else _USE_A_COPY
@@ -123,7 +120,7 @@ def _without_neighbours(observed: RunObservations) -> Iterator[RunAnswer]:
 
 
 def _has_no_neighbours(observed: RunObservations) -> bool:
-    between_tenants = (_PERMISSIONS, _POLICIES, *_PROBES)
+    between_tenants = (_PERMISSIONS, _POLICIES, Tag.NETWORK_PROBE)
     results = observed.results_of(*between_tenants)
     if not results or observed.was_evaluated(*between_tenants) or any(undecided(results)):
         return False
@@ -137,10 +134,10 @@ def _has_no_neighbours(observed: RunObservations) -> bool:
 
 def _yes(observed: RunObservations) -> RunAnswer:
     fact = "RBAC, network policies and Pod Security keep them apart"
-    if observed.failures_of(_PERMISSIONS, _POLICIES, *_PROBES):
+    if observed.failures_of(_PERMISSIONS, _POLICIES, Tag.NETWORK_PROBE):
         fact += ", except for the access that the suggestions list"
 
-    for result in observed.results_of(*_PROBES):
+    for result in observed.results_of(Tag.NETWORK_PROBE):
         if result.verdict is Verdict.PASSED:
             return RunAnswer(ShortAnswer.YES, f"{fact}; the network was probed", basis_of(result))
     return RunAnswer(ShortAnswer.YES, f"{fact}; no connection was tried", Basis.CONFIGURATION)

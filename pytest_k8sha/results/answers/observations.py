@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.catalogue.check_index import prefixes_of
 from pytest_k8sha.core.model import Impact, Purpose, Verdict
 from pytest_k8sha.core.text_subjects import without_scenario_count
 from pytest_k8sha.core.verdicts.judge import CONTROL
@@ -24,7 +25,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class RunObservations:
-    """The observations about one cluster, or about all. Methods take the ids of checks, or their prefixes."""
+    """The observations about one cluster, or about all. Methods take the ids of checks, prefixes or tags."""
 
     results: Sequence[Result]
     ranked: Sequence[Problem]
@@ -33,19 +34,22 @@ class RunObservations:
     data: Sequence[DataEntry] = ()
 
     def results_of(self, *checks: str) -> list[Result]:
-        return [result for result in self.results if result.check.startswith(checks)]
+        prefixes = prefixes_of(*checks)
+        return [result for result in self.results if result.check.startswith(prefixes)]
 
     def was_evaluated(self, *checks: str) -> bool:
         return any(r.verdict is not Verdict.NOT_EVALUATED for r in self.results_of(*checks))
 
     def problems_of(self, *checks: str) -> list[Problem]:
         """Returns the problems that one of the checks found, without suggestions."""
+        prefixes = prefixes_of(*checks)
         problems = [problem for problem in self.ranked if not problem.suggestion]
-        return [p for p in problems if any(f.check.startswith(checks) for f in p.findings)]
+        return [p for p in problems if any(f.check.startswith(prefixes) for f in p.findings)]
 
     def failures_of(self, *checks: str) -> list[Offender]:
         """Returns the failed findings of the checks, the most urgent first."""
-        return [f for p in self.ranked for f in p.findings if f.check.startswith(checks)]
+        prefixes = prefixes_of(*checks)
+        return [f for p in self.ranked for f in p.findings if f.check.startswith(prefixes)]
 
     def broken_databases(self) -> list[Problem]:
         """Returns the problems of databases with a member that does not run now."""

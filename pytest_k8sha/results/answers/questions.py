@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.catalogue.check_index import prefixes_of
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.text import plural
 from pytest_k8sha.results.answers import data, isolation, survival, takeover
@@ -49,7 +50,7 @@ _DEPENDS_ON = {
     RunQuestion.TAKEOVER: takeover.DEPENDS_ON,
     RunQuestion.DATA: data.DEPENDS_ON,
 }
-"""The ids, or their prefixes, of the checks that can prevent a yes."""
+"""The ids, prefixes and tags of the checks that can prevent a yes."""
 
 
 @shared
@@ -94,7 +95,8 @@ def run_answers(
         if failed_tests and answer.short is ShortAnswer.YES:
             answer = not_known(f"its checks passed, but {listed(failed_tests, 2)} failed")
 
-        missing = [check for check in skipped if check.startswith(_DEPENDS_ON[question])]
+        deciding = prefixes_of(*_DEPENDS_ON[question])
+        missing = [check for check in skipped if check.startswith(deciding)]
         if missing and answer.short is ShortAnswer.YES:
             answer = not_known(f"it depends on {listed(missing, 2)}, which the run skipped")
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
+from pytest_k8sha.core.catalogue.tags import Tag
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.results.answers.model import Basis, RunAnswer, ShortAnswer, not_known
 from pytest_k8sha.results.answers.observations import RunObservations, undecided
@@ -14,27 +15,11 @@ from pytest_k8sha.results.rehearsals import rows
 _ZONES = "AVL-WIF-001"
 _NODES = "AVL-WIF-002"
 _LOAD = "AVL-WIF-005"
-_REAL_LOSSES = (
-    "AVL-API-004",
-    "AVL-DBS-002",
-    "AVL-DNS-003",
-    "AVL-ETC-004",
-    "AVL-LDR-002",
-    "AVL-NOD-001",
-    "AVL-NOD-004",
-    "AVL-SRV-004",
-    "AVL-VIP-002",
-    "AVL-VOL-003",
-    "AVL-ZON-001",
-)
-"""These stop a node or a zone, or a process that is lost with its node."""
 _PLACEMENT = ("AVL-PLC-", "AVL-DNS-001")
 _NOT_ON_A_COPY = (
+    Tag.ASSUMED_BY_REHEARSALS,
     "AVL-API-",
-    "AVL-CFG-002",
     "AVL-CNI-",
-    "AVL-DBS-001",
-    "AVL-DBS-003",
     "AVL-ETC-",
     "AVL-HAP-",
     "AVL-KPL-",
@@ -42,7 +27,6 @@ _NOT_ON_A_COPY = (
     "AVL-STO-",
     "AVL-VIP-",
     "AVL-WBH-",
-    "AVL-WIF-007",
 )
 """A rehearsal assumes that what these check works, such as storage and registries."""
 _CLUSTER_WIDE_CODES = ("control-plane", "too-few-nodes")
@@ -50,7 +34,7 @@ _CLUSTER_WIDE_CODES = ("control-plane", "too-few-nodes")
 _UNJUDGED_CODES = {"not-ready", "entry-point-not-spread", "background-work-confined"}
 """A rehearsal skips these workloads, although they may not survive."""
 _CONTROL_PLANE = str(ObjectRef.for_name("control plane"))
-DEPENDS_ON = (_ZONES, _NODES, _LOAD, *_REAL_LOSSES, *_PLACEMENT, *_NOT_ON_A_COPY, "AVL-RUN-001")
+DEPENDS_ON = (_ZONES, _NODES, _LOAD, Tag.REAL_LOSS, *_PLACEMENT, *_NOT_ON_A_COPY, "AVL-RUN-001")
 
 
 def candidates(observed: RunObservations) -> Iterator[RunAnswer]:
@@ -81,7 +65,7 @@ def _cluster_failures(observed: RunObservations) -> Iterator[RunAnswer]:
 
 
 def _workload_failures(observed: RunObservations) -> Iterator[RunAnswer]:
-    failures = observed.failures_of(*_REAL_LOSSES, _NODES, _ZONES, _LOAD)
+    failures = observed.failures_of(Tag.REAL_LOSS, _NODES, _ZONES, _LOAD)
 
     # Replicas that share a node come back, so what stays down is graver.
     failures.sort(key=lambda finding: finding.code == "replicas-colocated")
@@ -98,7 +82,7 @@ def _workload_failures(observed: RunObservations) -> Iterator[RunAnswer]:
 
 def _doubts(observed: RunObservations) -> Iterator[RunAnswer]:
     yield from observed.unless_evaluated("the loss of a node was not rehearsed", _NODES)
-    yield from undecided(observed.results_of(_NODES, _ZONES, _LOAD, *_REAL_LOSSES))
+    yield from undecided(observed.results_of(_NODES, _ZONES, _LOAD, Tag.REAL_LOSS))
 
     for result in observed.results_of(_NODES, _ZONES):
         for skipped in result.with_verdict(Verdict.NOT_EVALUATED):

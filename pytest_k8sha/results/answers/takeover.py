@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.catalogue.tags import Tag
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.reason_code import ReasonCode
 from pytest_k8sha.core.text import plural
@@ -22,18 +23,9 @@ if TYPE_CHECKING:
 
 _CLUSTER_LOSS = "FLT-LOS-001"
 _ROUTES = "AVL-SEL-002"
-_REAL_FAILOVERS = ("FLT-LOS-", "FLT-PTH-", "FLT-DAT-001", "FLT-FNC-", "FLT-ERR-", "FLT-FED-003")
-_DATABASES = (
-    "AVL-DBS-001",
-    "AVL-DBS-002",
-    "AVL-DBS-003",
-    "AVL-DBS-008",
-    "AVL-DBS-009",
-    "AVL-DBS-010",
-    "AVL-DBS-011",
-)
+_REAL_FAILOVERS = (Tag.REAL_FAILOVER, "FLT-LOS-", "FLT-PTH-", "FLT-FNC-", "FLT-ERR-")
+_DECIDING = (*_REAL_FAILOVERS, Tag.DATABASE_REPLICA, STANDBY_REHEARSAL, STANDBY_CREDENTIALS)
 """The replica of a database is a standby too. Its failure decides, but its success says nothing about a cluster."""
-_DECIDING = (*_REAL_FAILOVERS, *_DATABASES, STANDBY_REHEARSAL, STANDBY_CREDENTIALS)
 _STANDBY_SUFFIXES = ("-replica", "-replicas", "-standby", "-secondary", "-slave", "-read")
 DEPENDS_ON = (*_DECIDING, "FLT-", "AVL-RUN-001", _ROUTES, "RST-COV-001")
 
@@ -152,7 +144,7 @@ def _without_standby(observed: RunObservations, model: ReportModel) -> RunAnswer
     if not model.has_several_clusters:
         databases = {entry.name for entry in _databases(observed) if _may_have_standby(entry)}
         names = listed(sorted(databases), 2)
-        if databases and observed.was_evaluated(*_DATABASES):
+        if databases and observed.was_evaluated(Tag.DATABASE_REPLICA):
             return not_known(
                 f"no check of the replicas of {names} failed, but only one cluster was checked"
             )

@@ -23,6 +23,8 @@ from pydantic import (
     model_validator,
 )
 
+from pytest_k8sha.core.catalogue.check_index import prefixes_of
+from pytest_k8sha.core.catalogue.tags import Tag
 from pytest_k8sha.core.plan_file import Date, PlanModel
 from pytest_k8sha.core.upgrade import finding_texts
 from pytest_k8sha.core.yaml_io import encoding, is_blank, models
@@ -47,7 +49,6 @@ _REQUIRED = [
     ["check", "cluster", "subjects", "owner"],
 ]
 """The sets of keys of which an exception must have one."""
-_REFERENCE_CHECKS = {"AVL-STA-001", "AVL-STA-002"}
 _MISSING_OBJECT_CODES = ("missing-object:", "missing-key:")
 _T = TypeVar("_T")
 # Not a `type` statement, in which pydantic ignores `exclude_if`.
@@ -308,7 +309,8 @@ class Rule(FindingPattern):
 
 
 def _names_missing_object(finding: Offender | FindingPattern) -> bool:
-    return finding.check in _REFERENCE_CHECKS and finding.code.startswith(_MISSING_OBJECT_CODES)
+    is_missing = finding.code.startswith(_MISSING_OBJECT_CODES)
+    return is_missing and finding.check in prefixes_of(Tag.REFERENCES)
 
 
 def _names(offender: Offender, *, foreign: bool) -> set[str]:

@@ -6,6 +6,8 @@ from dataclasses import dataclass, field
 from enum import IntEnum
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.catalogue.check_index import prefixes_of
+from pytest_k8sha.core.catalogue.tags import Tag
 from pytest_k8sha.results.model import RehearsedPatch
 
 if TYPE_CHECKING:
@@ -64,7 +66,7 @@ _HEADINGS = {
 }
 SINGLE_NODE = "single-node"
 """The root cause that a cluster has one node."""
-_USAGE_CHECKS = ("AVL-USE-", "AVL-WIF-005")
+_USAGE_CHECKS = ("AVL-USE-", Tag.USAGE)
 
 
 @dataclass(frozen=True)
@@ -193,7 +195,9 @@ class Problem:
         """Whether it is as urgent as what is broken, but only its usage shows that so far."""
         if self.consequence is not Consequence.BROKEN or not self.findings:
             return False
-        return all(finding.check.startswith(_USAGE_CHECKS) for finding in self.findings)
+        return all(
+            finding.check.startswith(prefixes_of(*_USAGE_CHECKS)) for finding in self.findings
+        )
 
     @property
     def label(self) -> str:

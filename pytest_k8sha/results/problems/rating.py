@@ -6,6 +6,8 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.catalogue.check_index import prefixes_of
+from pytest_k8sha.core.catalogue.tags import Tag
 from pytest_k8sha.core.model import PLATFORM, Purpose, Severity, Verdict
 from pytest_k8sha.results.model import RehearsedPatch, ReportModel, severity_rank
 from pytest_k8sha.results.ownership.owners import APPLIED_FACT, Owners
@@ -17,7 +19,7 @@ if TYPE_CHECKING:
 
 _BRIEF_OUTAGES = {"", "autoscaler"}
 """The variants of a single replica whose pod can be replaced on another node."""
-_SLOW_RECOVERY = ("RST-BIA-", "RST-CLU-001", "RST-CLU-003", "RST-WFL-")
+_SLOW_RECOVERY = ("RST-BIA-", "RST-WFL-", Tag.RECOVERY_TIME)
 """The restore checks whose failures cost time, and no data."""
 
 
@@ -119,7 +121,8 @@ def _loses_data(problem: Problem, cause: Cause, purpose: Purpose | None) -> bool
         return purpose is Purpose.EPHEMERAL_DATABASE
 
     check = problem.findings[0].check
-    is_about_backups = check.startswith("RST-") and not check.startswith(_SLOW_RECOVERY)
+    costs_only_time = check.startswith(prefixes_of(*_SLOW_RECOVERY))
+    is_about_backups = check.startswith("RST-") and not costs_only_time
     return cause.loses_data or (is_about_backups and problem.consequence is Consequence.LOSS)
 
 

@@ -7,6 +7,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.catalogue.check_index import prefixes_of
+from pytest_k8sha.core.catalogue.tags import Tag
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
 from pytest_k8sha.core.model import Verdict
@@ -105,8 +107,7 @@ def recovery_table(model: ReportModel) -> RecoveryTable:
 def _workloads_with_data_outside_claims(model: ReportModel) -> Iterator[tuple[str, str]]:
     """Yields the cluster and the name of each workload whose data directory may not be on its claim."""
     for result in model.results:
-        # The second check reports a claim that the VOLUME of the image hides.
-        if result.check not in {"AVL-CFG-001", "AVL-CFG-002"}:
+        if result.check not in prefixes_of(Tag.DATA_DIRECTORY):
             continue
 
         for finding in result.with_verdict(Verdict.FAILED):

@@ -10,6 +10,8 @@ from functools import cache, lru_cache
 from typing import TYPE_CHECKING, Protocol
 
 from pytest_k8sha.clusters.kube.listing.failed_lists import ERROR, NAMESPACED
+from pytest_k8sha.core.catalogue.check_index import prefixes_of
+from pytest_k8sha.core.catalogue.tags import Tag
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.core.text import plural_of
 
@@ -19,7 +21,7 @@ if TYPE_CHECKING:
 OTHER_SOURCE = "other source"
 """Stands for an inconclusive subject that is not an object of the API, such as a persona or a metrics server."""
 _USAGE_GROUP = "metrics.k8s.io"
-_USAGE_CHECKS = ("AVL-USE-", "AVL-WIF-005")
+_USAGE_CHECKS = ("AVL-USE-", Tag.USAGE)
 
 
 class _EarlierFinding(Protocol):
@@ -112,7 +114,7 @@ def _is_relevant(check: str, groups: frozenset[str], name: str) -> bool:
     if spec is None or group in groups or resource == "/metrics":
         return True
     if group == _USAGE_GROUP:
-        return check.startswith(_USAGE_CHECKS)
+        return check.startswith(prefixes_of(*_USAGE_CHECKS))
     if is_built_in(resource):
         return not permissions.reads_of(spec).isdisjoint({resource, f"*.{group}"})
 

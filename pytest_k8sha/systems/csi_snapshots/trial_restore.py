@@ -9,6 +9,7 @@ from pytest_k8sha.checks.restore import volumes
 from pytest_k8sha.checks.restore.controls import RESTORE
 from pytest_k8sha.checks.restore.volumes import RESTORED, SOURCE
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.catalogue.tags import FaultTrial
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.reason_code import MissingPrerequisite, ReasonCode
 from pytest_k8sha.experiments.backups import helper_pod
@@ -55,6 +56,8 @@ transient."""
             "{object} did not get the same files back from a snapshot",
         )
     ],
+    tags=["real-restore"],
+    trial=FaultTrial("restore", "claims", suggested=True),
 )
 def check_snapshots_restore(cluster: Cluster, restore_plan: Plan, judge: Judge) -> None:
     """The check takes a snapshot of each claim in the restore plan, restores it into a new claim in

@@ -56,6 +56,7 @@ ANEW = (
             object="cluster",
         )
     ],
+    tags=["real-restore"],
 )
 def check_snapshot_integrity(etcd_snapshot: ExaminedSnapshot, judge: Judge) -> None:
     """The check verifies the SHA-256 trailer, and restores the snapshot into a separate etcd member
@@ -171,6 +172,7 @@ def current(judge: Judge, cluster: Cluster, snapshot: ExaminedSnapshot, plan: Et
             object="cluster",
         )
     ],
+    tags=["real-restore"],
 )
 def check_restored_keys(etcd_drill: Drill, judge: Judge) -> None:
     """The checks RST-ETC-003 to RST-ETC-008 share one test restore, on a cluster that k8sha created:
@@ -414,6 +416,7 @@ def _pod_timed_out(error: K8shaError | None) -> bool:
             object="cluster",
         )
     ],
+    tags=["real-restore"],
 )
 def check_data_loss(etcd_drill: Drill, restore_plan: Plan, judge: Judge) -> None:
     """A ledger shows whether the restored data is unchanged. The RPO is the age of the snapshot in the

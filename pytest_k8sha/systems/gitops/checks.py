@@ -56,6 +56,7 @@ if TYPE_CHECKING:
         "validatingwebhookconfigurations.admissionregistration.k8s.io",
     ],
     on_copy="configuration",
+    tags=["recovery-time"],
 )
 def check_first_sync(cluster: Cluster, judge: Judge) -> None:
     """The check follows the inventories of Flux and `status.resources` of Argo CD from an empty

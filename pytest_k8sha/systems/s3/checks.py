@@ -143,6 +143,7 @@ def _lock_of(bucket: S3, item: Item) -> Retention | str:
     remedy="Read the log of the backup job and restart it, then set an alert on missing backups.",
     controls=BACKUP_STORAGE,
     causes=[Cause("stored-backup-too-old", "loss", "{object} {has|have} no recent backup")],
+    tags=["backup"],
 )
 def check_backup_age(object_stores: list[StoredBackups], judge: Judge) -> None:
     """The age is measured by the store's own clock. If the clock skew between the store and this

@@ -150,6 +150,7 @@ def complete(judge: Judge, cluster: Cluster, stored: Stored, plan: VeleroPlan) -
             object="cluster",
         )
     ],
+    tags=["backup"],
 )
 def check_status(
     cluster: Cluster, velero_backup: Stored, velero_plan: VeleroPlan, judge: Judge

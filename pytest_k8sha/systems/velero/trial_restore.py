@@ -12,6 +12,7 @@ from pytest_k8sha.checks.restore.controls import RESTORE
 from pytest_k8sha.clusters.cleanup.volume_cleanup import release_all
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.local import sealing
+from pytest_k8sha.core.catalogue.tags import FaultTrial
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 from pytest_k8sha.experiments.backups.isolation import kinds, startup_delay
 from pytest_k8sha.experiments.backups.isolation.namespaces import (
@@ -73,6 +74,8 @@ _ISOLATION_DOUBT = f"{POSSIBLE_CAUSE}; {_ALLOW_HINT}"
             object="cluster",
         )
     ],
+    tags=["real-restore"],
+    trial=FaultTrial("restore"),
 )
 def check_restore(
     cluster: Cluster,
@@ -278,6 +281,8 @@ def _outcome_subjects(
     remedy="Include what the object needs in the backup, or create it in the other cluster before the restore.",
     controls=RESTORE,
     causes=[Cause("velero-restore-fails")],
+    tags=["real-restore"],
+    trial=FaultTrial("restore"),
 )
 def check_restore_elsewhere(
     other_cluster: Cluster,

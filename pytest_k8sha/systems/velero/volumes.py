@@ -44,6 +44,7 @@ PLACE = "/k8sha/volume"
     remedy="Copy the volume to a store outside the cluster, with File System Backup or the data mover.",
     controls=BACKUP,
     causes=[Cause("velero-backup-incomplete")],
+    tags=["backup"],
 )
 def check_volume_data(velero_backup: Stored, velero_plan: VeleroPlan, judge: Judge) -> None:
     """The check finds volumes that would be empty after a restore. It reads the backup's

@@ -52,6 +52,7 @@ if TYPE_CHECKING:
             object="cluster",
         ),
     ],
+    tags=["usage"],
 )
 def judge_load(
     judge: Judge,

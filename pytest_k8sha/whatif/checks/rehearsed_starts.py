@@ -141,6 +141,7 @@ def judge_future_pods(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> 
     ],
     reads=["leases.coordination.k8s.io"],
     on_copy="rehearsal",
+    tags=["assumed-by-rehearsals"],
 )
 def judge_outages(judge: Judge, cluster: Cluster, sweep: Sweep, namespaces: Sequence[str]) -> None:
     """Says what keeps running and what cannot come back without each registry, each webhook for

@@ -16,6 +16,7 @@ from click.testing import CliRunner
 from pytest_k8sha import results as reports
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.catalogue.check_index import declared_trials
 from pytest_k8sha.core.catalogue.declaration import Catalogue
 from pytest_k8sha.core.model import Impact, Verdict
 from pytest_k8sha.core.runtime import processes
@@ -24,7 +25,6 @@ from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.drills.continuity import drill_record
 from pytest_k8sha.drills.continuity.drill_record import End, Event, Objective, Plan, StepEntry
 from pytest_k8sha.nightly.history.build import build
-from pytest_k8sha.nightly.history.fault_table import commands, trials
 from pytest_k8sha.nightly.history.fault_table.table import fault_table
 from pytest_k8sha.nightly.history.nights import Sources
 from tests.unit.history_sample import (
@@ -302,17 +302,16 @@ def test_an_edited_drill_proves_nothing(file: str, old: str, new: str) -> None:
     assert "is not in the table" in table().notes[0]
 
 
-def test_the_trials_and_their_requirements_are_those_of_the_catalogue(catalogue: Catalogue) -> None:
+def test_the_trials_are_those_of_the_catalogue(catalogue: Catalogue) -> None:
     """Apart from restores into another cluster, each injects a fault."""
     assert all(
         catalogue.checks[name].impact is Impact.DISRUPT
-        for name in trials.TRIALS
+        for name in declared_trials()
         if name.startswith("AVL")
     )
-    assert trials.TRIALS.keys() <= catalogue.checks.keys()
-    assert {
-        name: catalogue.checks[name].requires for name in commands.REQUIRES
-    } == commands.REQUIRES
+    assert declared_trials() == {
+        name: spec.trial for name, spec in catalogue.checks.items() if spec.trial
+    }
 
 
 def test_each_command_is_accepted_and_selects_its_checks(
@@ -355,7 +354,7 @@ def test_each_command_is_accepted_and_selects_its_checks(
             assert f"{row.workload.namespace}/{row.workload.name}" in Path(argv[2]).read_text()
             continue
         selected = [
-            trials.TRIALS[name] for name, node in catalogue.nodes.items() if node in started[-1]
+            declared_trials()[name] for name, node in catalogue.nodes.items() if node in started[-1]
         ]
         assert {item.fault for item in selected} == {cell.fault}
         assert any(

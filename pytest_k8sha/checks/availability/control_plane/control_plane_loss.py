@@ -66,6 +66,7 @@ _POLL_INTERVAL = 0.02
         ),
         Cause("too-few-api-servers", code="too-few-api-servers"),
     ],
+    tags=["real-loss"],
 )
 def api_servers(loss_measurement: LossMeasurement) -> None:
     """Each API server in turn gets one fault: it is killed, frozen (SIGSTOP) or disconnected from
@@ -116,6 +117,7 @@ def api_servers(loss_measurement: LossMeasurement) -> None:
     controls=control_sets.RECOVERY,
     requires=["faults:members", "etcd:reachable"],
     causes=[Cause("etcd-failover-fails")],
+    tags=["real-loss"],
 )
 def store_members(loss_measurement: LossMeasurement) -> None:
     """Kills the etcd leader, freezes the next one and restarts a follower. If the quorum tolerates

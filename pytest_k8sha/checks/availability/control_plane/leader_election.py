@@ -257,6 +257,7 @@ def renewed_leases(cluster: Cluster) -> tuple[dict[str, dict[str, Any] | None], 
     controls=control_sets.RECOVERY,
     requires=["faults:members"],
     causes=[Cause("controller-failover-fails")],
+    tags=["real-loss"],
 )
 def check_leader_crash(
     cluster: Cluster, namespace: str, judge: Judge, goals: Mapping[str, float]

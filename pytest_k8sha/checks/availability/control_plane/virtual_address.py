@@ -279,6 +279,7 @@ def _has_two_holders(judge: Judge, hosts: BalancerHosts, readings: Sequence[Read
     remedy="Make the address depend on the health of the proxy.",
     controls=RECOVERY,
     causes=[Cause("api-address-not-redundant")],
+    tags=["real-loss"],
 )
 def check_move(
     cluster: Cluster,

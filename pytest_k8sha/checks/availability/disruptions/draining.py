@@ -11,6 +11,7 @@ from pytest_k8sha.checks.availability import control_sets
 from pytest_k8sha.checks.availability.workloads.scaling.shared_claims import ADD_REPLICAS
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.catalogue.declaration import Cause, check
+from pytest_k8sha.core.catalogue.tags import FaultTrial
 from pytest_k8sha.core.errors import NotEvaluated, WaitTimeout
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.model import ObjectRef
@@ -146,6 +147,7 @@ def cordon(cluster: Cluster, judge: Judge, namespace: str, inventory: Inventory)
             "{object} did not get through an eviction without errors",
         )
     ],
+    trial=FaultTrial("drain", sufficient=False, suggested=True),
 )
 def check_evictions(drained: DrainResult, judge: Judge) -> None:
     drained.traffic.judge(judge)
@@ -271,6 +273,7 @@ def _has_left(node: str, workload: Workload, state: ClusterState) -> bool:
         ),
         Cause("blocks-drain", code="eviction-blocked"),
     ],
+    trial=FaultTrial("drain", suggested=True),
 )
 def check_drain(drained: DrainResult, judge: Judge) -> None:
     """The check cordons one worker node and evicts its pods. As with `kubectl drain`, pods without a

@@ -21,6 +21,7 @@ from pytest_k8sha.clusters.cleanup import undo
 from pytest_k8sha.clusters.cleanup.undo import Undo
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.catalogue.declaration import Cause, check
+from pytest_k8sha.core.catalogue.tags import FaultTrial
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
 from pytest_k8sha.core.kubernetes.storage import claim_template_names, stateful_set_claim
 from pytest_k8sha.core.kubernetes.taints import seconds_until_eviction
@@ -156,6 +157,8 @@ def node_with_stateful_pods(inventory: Inventory) -> str:
     controls=control_sets.RECOVERY,
     requires=["nodes:real", "nodes>=2", "faults:kubelet", "faults:heartbeat"],
     causes=[Cause("requests-lost-with-node")],
+    tags=["real-loss"],
+    trial=FaultTrial("node", sufficient=False),
 )
 def check_kubelet_loss(without_kubelet: NodeLossResult, judge: Judge) -> None:
     """When a node loses its kubelet, the containers keep running, so clients should see no errors. The

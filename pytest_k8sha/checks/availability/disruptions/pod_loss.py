@@ -12,6 +12,7 @@ from pytest_k8sha.checks.availability.disruptions.draining import require_worklo
 from pytest_k8sha.checks.availability.workloads.scaling.shared_claims import ADD_REPLICAS
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.catalogue.declaration import Cause, check
+from pytest_k8sha.core.catalogue.tags import FaultTrial
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.model import Verdict
@@ -151,6 +152,7 @@ def await_replicas(
     controls=control_sets.RECOVERY,
     requires=["nodes:real"],
     causes=[Cause("requests-lost-with-pod")],
+    trial=FaultTrial("pod", suggested=True),
 )
 def check_pod_deletion(
     cluster: Cluster, current_inventory: Inventory, thresholds: Thresholds, judge: Judge
@@ -196,6 +198,7 @@ def check_pod_deletion(
     controls=control_sets.RECOVERY,
     requires=["nodes:real", "faults:containers"],
     causes=[Cause("requests-lost-with-pod")],
+    trial=FaultTrial("pod"),
 )
 def check_container_kill(
     cluster: Cluster, current_inventory: Inventory, thresholds: Thresholds, judge: Judge

@@ -17,6 +17,7 @@ from pytest_k8sha.checks.availability.disruptions.draining import require_worklo
 from pytest_k8sha.checks.availability.disruptions.pod_rescheduling import Rescheduling
 from pytest_k8sha.checks.availability.workloads.scaling.shared_claims import ADD_REPLICAS
 from pytest_k8sha.core.catalogue.declaration import Cause, check
+from pytest_k8sha.core.catalogue.tags import FaultTrial
 from pytest_k8sha.core.errors import Inconclusive, K8shaError
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.experiments.probes.cluster_health import failure_domains
@@ -42,6 +43,8 @@ CHOOSERS = {"AVL-NOD-001": failure_domains.choose, "AVL-ZON-001": failure_domain
     controls=control_sets.RECOVERY,
     requires=["nodes:real", "nodes>=2", "faults:heartbeat"],
     causes=[Cause("requests-lost-with-node")],
+    tags=["real-loss"],
+    trial=FaultTrial("zone", or_node=True),
 )
 def check_zone_outage(
     cluster: Cluster,
@@ -74,6 +77,8 @@ def check_zone_outage(
     controls=control_sets.RECOVERY,
     requires=["faults:heartbeat", "nodes>=2"],
     causes=[Cause("pods-not-replaced")],
+    tags=["real-loss"],
+    trial=FaultTrial("node", suggested=True),
 )
 def check_node_rescheduling(
     cluster: Cluster,
@@ -110,6 +115,8 @@ def check_node_rescheduling(
         Cause("replicas-in-one-zone", code="single-zone"),
         Cause("replicas-colocated", code="single-node"),
     ],
+    tags=["real-loss"],
+    trial=FaultTrial("zone", suggested=True),
 )
 def check_zone_rescheduling(
     cluster: Cluster,

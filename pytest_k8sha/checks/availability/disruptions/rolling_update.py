@@ -21,6 +21,7 @@ from pytest_k8sha.checks.availability.disruptions.rollouts import (
 )
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.catalogue.declaration import Cause, check
+from pytest_k8sha.core.catalogue.tags import FaultTrial
 from pytest_k8sha.core.kubernetes.rollouts import is_manual, partition_of
 from pytest_k8sha.experiments.probes.cluster_health.state_recorder import (
     ClusterState,
@@ -53,6 +54,7 @@ to while traffic is running."""
     controls=control_sets.RECOVERY,
     requires=["nodes:real"],
     causes=[Cause("requests-lost-in-update")],
+    trial=FaultTrial("update", suggested=True),
 )
 def check_rollout(
     cluster: Cluster, current_inventory: Inventory, thresholds: Thresholds, judge: Judge

@@ -341,6 +341,7 @@ def lose_pod(cluster: Cluster, judge: Judge, threshold: TrialThreshold) -> None:
     controls=control_sets.RECOVERY,
     requires=["nodes:real", "nodes>=2", "faults:heartbeat"],
     causes=[Cause("dns-not-redundant")],
+    tags=["real-loss"],
 )
 def check_node_loss(cluster: Cluster, thresholds: Thresholds, judge: Judge) -> None:
     """The check powers off the worker node with the most DNS server pods. Until the cluster detects

@@ -176,6 +176,7 @@ def list_kind(cluster: Cluster, group: str, kind: str) -> list[Object]:
         Cause("claim-unusable", code="claim-lost"),
     ],
     on_copy="configuration",
+    tags=["references"],
 )
 def check_objects(restarts: Restarts, judge: Judge) -> None:
     """The check fails if one of these is missing: a ConfigMap or key, a claim, a ServiceAccount, a
@@ -216,6 +217,7 @@ def check_objects(restarts: Restarts, judge: Judge) -> None:
     ],
     reads=["secrets"],
     on_copy="configuration",
+    tags=["references"],
 )
 def check_secrets(restarts: Restarts, judge: Judge) -> None:
     """The check includes the Secrets of CSI volumes. It keeps only the names and keys of Secrets. If

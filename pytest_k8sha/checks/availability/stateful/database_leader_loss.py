@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.checks.availability.control_sets import RECOVERY
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.catalogue.declaration import Cause, check
+from pytest_k8sha.core.catalogue.tags import FaultTrial
 from pytest_k8sha.core.errors import K8shaError, WaitTimeout
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.experiments.databases import failover_trial, faults
@@ -44,6 +45,8 @@ _FENCING = "Replicate synchronously, or make a primary stop accepting writes bef
     controls=RECOVERY,
     requires=["nodes:real"],
     causes=[Cause("database-failover-fails")],
+    tags=["real-loss", "database-replica"],
+    trial=FaultTrial("pod", "databases"),
 )
 def check_killed_leader(
     cluster: Cluster,
@@ -144,6 +147,7 @@ def check_killed_leader(
     controls=RECOVERY,
     requires=["nodes:real", "faults:containers"],
     causes=[Cause("database-failover-fails")],
+    tags=["assumed-by-rehearsals", "database-replica"],
 )
 def check_frozen_leader(
     cluster: Cluster,
@@ -168,6 +172,7 @@ def check_frozen_leader(
     controls=RECOVERY,
     requires=["nodes:real"],
     causes=[Cause("database-failover-fails")],
+    tags=["database-replica"],
 )
 def check_drained_primary(
     cluster: Cluster,
@@ -191,6 +196,7 @@ def check_drained_primary(
     controls=RECOVERY,
     requires=["nodes:real"],
     causes=[Cause("database-failover-fails")],
+    tags=["database-replica"],
 )
 def check_partition_from_replicas(
     cluster: Cluster,
@@ -227,6 +233,7 @@ def check_partition_from_replicas(
     controls=RECOVERY,
     requires=["nodes:real"],
     causes=[Cause("database-failover-fails")],
+    tags=["database-replica"],
 )
 def check_partition_from_api(
     cluster: Cluster,
@@ -249,6 +256,7 @@ def check_partition_from_api(
     controls=RECOVERY,
     requires=["nodes:real"],
     causes=[Cause("database-failover-fails")],
+    tags=["database-replica"],
 )
 def check_isolated_primary(
     cluster: Cluster,

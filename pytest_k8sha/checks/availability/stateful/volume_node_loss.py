@@ -99,6 +99,7 @@ class _Case:
             "{object} did not bring all data back in time after a node was lost",
         )
     ],
+    tags=["real-loss"],
 )
 def check_volume_node_loss(
     cluster: Cluster,

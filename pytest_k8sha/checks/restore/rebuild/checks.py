@@ -66,6 +66,7 @@ def _of_cluster(code: str, what: str) -> Cause:
     reads=[*permissions.WORKLOADS, *permissions.ROUTES, "cronjobs.batch"],
     on_copy="configuration",
     needs_cluster="the objects that are in no manifest",
+    tags=["recovery-time"],
 )
 def check_recreation(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
     """An object passes if Flux or Argo CD applies it, if an operator owns it, or if a recent Velero
@@ -213,6 +214,7 @@ def _on_manifests(applied: ManifestSet) -> Iterator[Finding]:
     ],
     on_copy="configuration",
     on_manifests=_on_manifests,
+    tags=["backup"],
 )
 def check_recovery(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
     """The check models CloudNativePG's recovery Job, the restore pods of VolSync and K8up, and

@@ -401,6 +401,7 @@ def _why_admitted(cluster: Cluster, attempt: Attempt) -> list[tuple[str, str, st
     reads=permissions.VALIDATION,
     on_copy="configuration",
     on_manifests=tenancy_rules.operations,
+    tags=["reads-add-ons"],
 )
 def judge_operations(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Reads which operations each policy and webhook matches in a tenant's namespace. Sends them no

@@ -120,6 +120,7 @@ def same_tenant(judge: Judge, survey: Survey) -> None:
     requires=["nodes:real"],
     promises=["network"],
     causes=[Cause("network-not-isolated")],
+    tags=["network-probe"],
 )
 def cross_tenant(judge: Judge, survey: Survey) -> None:
     """No pod of a tenant reaches one of another, whatever the policies say.

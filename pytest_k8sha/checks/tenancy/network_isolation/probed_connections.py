@@ -62,6 +62,7 @@ class Target:
     controls=controls.NETWORK_SEGMENTATION,
     requires=["nodes:real"],
     causes=[Cause("network-not-isolated")],
+    tags=["network-probe"],
 )
 def judge_probed(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Connects from a probe pod in each tenant's namespaces to the running pods of the others.

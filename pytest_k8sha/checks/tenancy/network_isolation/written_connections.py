@@ -98,6 +98,7 @@ CODES: dict[Admission, str] = {
         ),
     ],
     on_copy="configuration",
+    tags=["reads-add-ons"],
 )
 def judge_written(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Evaluates which connections between tenants the policies allow. The check sends no packets.

@@ -230,6 +230,7 @@ def platform_namespaces(cluster: Cluster, tenants: Sequence[Tenant]) -> list[str
     controls=controls.ACCESS_CONTROL,
     causes=[Cause("excess-permissions")],
     on_copy="authorization",
+    tags=["optional-subjects"],
 )
 def judge_platform(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Reviews the personas of a tenant, every ServiceAccount in its namespaces, and

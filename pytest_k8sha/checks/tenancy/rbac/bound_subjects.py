@@ -48,6 +48,7 @@ Bound = dict[str, list[ObjectRef]]
     controls=controls.ACCESS_CONTROL,
     causes=[Cause("excess-permissions")],
     on_copy="authorization",
+    tags=["optional-subjects"],
 )
 def judge_members(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Each subject of a tenant's RoleBindings must belong to the tenant or to the platform.

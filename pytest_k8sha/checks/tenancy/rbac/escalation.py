@@ -61,6 +61,7 @@ def users_and_accounts(tenants: Sequence[Tenant]) -> list[tuple[Tenant, Persona]
     controls=controls.LEAST_PRIVILEGE,
     causes=[Cause("excess-permissions")],
     on_copy="admission",
+    tags=["escalation"],
 )
 def judge_roles(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Every persona tries to write a role with all permissions. RBAC checks for escalation in a dry
@@ -93,6 +94,7 @@ def judge_roles(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
     controls=controls.LEAST_PRIVILEGE,
     causes=[Cause("excess-permissions")],
     on_copy="admission",
+    tags=["escalation"],
 )
 def judge_bindings(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Every persona tries to bind cluster-admin to itself: in its own namespace, in those of other

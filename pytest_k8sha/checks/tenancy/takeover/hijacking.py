@@ -205,6 +205,7 @@ def lifecycle_attempts(namespace: str, existing: dict[str, Any]) -> list[Attempt
     controls=controls.NAMESPACE_INTEGRITY,
     causes=[Cause("excess-permissions")],
     on_copy="admission",
+    tags=["namespace-change"],
 )
 def judge_metadata(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Every persona, and every ServiceAccount in the tenant's namespaces, tries to change the labels
@@ -294,6 +295,7 @@ def _target_namespaces(tenants: Sequence[Tenant]) -> list[str]:
     promises=["namespaces"],
     causes=[Cause("excess-permissions")],
     on_copy="admission",
+    tags=["namespace-change"],
 )
 def judge_lifecycle(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Every persona, and every ServiceAccount in the tenant's namespaces, tries to replace, finalize
@@ -338,6 +340,7 @@ VICTIM = "192.0.2.10"
     controls=controls.TRAFFIC_INTEGRITY,
     causes=[Cause("excess-permissions")],
     on_copy="admission",
+    tags=["endpoints"],
 )
 def judge_endpoints(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """No persona may write Endpoints: they are copied to EndpointSlices, and kube-proxy sends
@@ -363,6 +366,7 @@ def judge_endpoints(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
     controls=controls.TRAFFIC_INTEGRITY,
     causes=[Cause("excess-permissions")],
     on_copy="admission",
+    tags=["endpoints"],
 )
 def judge_slices(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """No persona may write EndpointSlices, which attach to a Service by label and need no

@@ -8,30 +8,9 @@ from dataclasses import dataclass
 from typing import Any
 
 from pytest_k8sha.core import commands
+from pytest_k8sha.core.catalogue.check_index import bundled_checks, declared_trials
 from pytest_k8sha.core.kubernetes.flags import flag_values
 from pytest_k8sha.nightly.history.fault_table.evidence import Ref, capabilities
-
-CHECKS = {
-    "pod": ("AVL-SRV-003",),
-    "update": ("AVL-SRV-001",),
-    "drain": ("AVL-NOD-003", "AVL-SRV-002"),
-    "node": ("AVL-NOD-001",),
-    "zone": ("AVL-ZON-001",),
-    "restore": ("RST-MAN-004",),
-}
-"""The checks that test each fault."""
-VOLUME_CHECK = "RST-VOL-003"
-
-REQUIRES = {
-    "AVL-SRV-003": ("nodes:real",),
-    "AVL-SRV-001": ("nodes:real",),
-    "AVL-NOD-003": ("nodes:real", "nodes>=2"),
-    "AVL-NOD-001": ("faults:heartbeat", "nodes>=2"),
-    "AVL-ZON-001": ("faults:heartbeat", "zones>=2"),
-    "RST-MAN-004": (),
-    VOLUME_CHECK: ("nodes:real", "kind:volumesnapshots.snapshot.storage.k8s.io"),
-}
-"""The capabilities that the first check of each command needs."""
 
 _LACKS = {
     "nodes:real": "its nodes are simulated",
@@ -88,12 +67,8 @@ def command(
             f"`k8sha drill run FILE --out {_OUT}/NAME`.",
         )
 
-    if failed:
-        checks = failed
-    elif fault == "restore" and workload.kind == "StatefulSet":
-        checks = (VOLUME_CHECK,)
-    else:
-        checks = CHECKS[fault]
+    has_claims = fault == "restore" and workload.kind == "StatefulSet"
+    checks = failed or _suggested(fault, "claims" if has_claims else "workloads")
 
     argv = commands.argv("k8sha run {} {}", list(checks), commands.Options(option))
     if fault != "restore":
@@ -101,10 +76,11 @@ def command(
     argv += ["--out", _OUT]
 
     notes = []
-    lacks = [_LACKS[need] for need in REQUIRES.get(checks[0], ()) if _lacks(facts, need)]
+    needs = bundled_checks()[checks[0]].requires
+    lacks = [_LACKS[need] for need in needs if need in _LACKS and _lacks(facts, need)]
     if lacks:
         notes.append(f"The check is not evaluated on this cluster: {' and '.join(lacks)}.")
-    if fault == "restore" and tuple(checks) != CHECKS["restore"]:
+    if fault == "restore" and not all(declared_trials()[check].objects_only for check in checks):
         argv += ["--", "--k8sha-restore", "restore.yaml"]
         notes.append(
             "The restore plan restore.yaml must name the claims or the backup: see `k8sha schema restore`."
@@ -113,6 +89,17 @@ def command(
         notes.append("The record does not name the context: switch to it first.")
 
     return Command(commands.join(argv), " ".join(notes))
+
+
+def _suggested(fault: str, subjects: str) -> list[str]:
+    """Returns the checks that test a fault. Those whose pass is a proof come first."""
+    trials = declared_trials()
+    checks = [
+        check
+        for check, trial in trials.items()
+        if trial.suggested and (trial.fault, trial.subjects) == (fault, subjects)
+    ]
+    return sorted(checks, key=lambda check: not trials[check].sufficient)
 
 
 def _lacks(facts: Mapping[str, Any], need: str) -> bool:

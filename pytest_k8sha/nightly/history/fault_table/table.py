@@ -10,6 +10,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.catalogue.check_index import declared_trials
 from pytest_k8sha.core.text import plural
 from pytest_k8sha.nightly.history.fault_table import commands, drills, trials
 from pytest_k8sha.nightly.history.fault_table.evidence import FAULTS, Evidence, Ref, identity
@@ -257,7 +258,7 @@ def _cell(cluster: _Cluster, workload: Ref, fault: str) -> Cell:
     failures = [evidence for evidence in latest if not evidence.passed]
     if failures:
         checks = sorted(
-            evidence.source for evidence in failures if evidence.source in trials.TRIALS
+            evidence.source for evidence in failures if evidence.source in declared_trials()
         )
         again = (
             commands.command(fault, workload, cluster.facts, cluster.option, checks)

@@ -3,50 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import text_subjects
+from pytest_k8sha.core.catalogue.check_index import declared_trials
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.nightly.history.fault_table.evidence import Evidence, Ref, limits
 from pytest_k8sha.results.fields import moment
 from pytest_k8sha.results.tracking.coverage import WORKLOAD_KINDS, all_kept
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.catalogue.tags import FaultTrial
     from pytest_k8sha.results.model import Finding, Result
-
-
-@dataclass(frozen=True)
-class Trial:
-    """A check that injects a fault. It reports a pass only for the workloads that the fault affected."""
-
-    fault: str
-    sufficient: bool = True
-    """False if its fault is milder than that of the column: its failure counts, but its pass is no proof."""
-    objects_only: bool = False
-    """It restores no volume, so it proves nothing for a StatefulSet."""
-
-
-TRIALS = {
-    "AVL-SRV-003": Trial("pod"),
-    "AVL-SRV-005": Trial("pod"),
-    "AVL-DBS-002": Trial("pod"),
-    "AVL-SRV-001": Trial("update"),
-    "AVL-NOD-003": Trial("drain"),
-    "AVL-SRV-002": Trial("drain", sufficient=False),
-    "AVL-NOD-001": Trial("node"),
-    "AVL-SRV-004": Trial("node", sufficient=False),
-    "AVL-ZON-001": Trial("zone"),
-    "AVL-NOD-004": Trial("zone"),
-    "RST-MAN-004": Trial("restore", objects_only=True),
-    "RST-VEL-003": Trial("restore"),
-    "RST-VEL-006": Trial("restore"),
-    "RST-VOL-003": Trial("restore"),
-}
-
-_DATABASE_TRIAL = "AVL-DBS-002"
-_ZONE_OR_NODE_TRIAL = "AVL-NOD-004"
-_CLAIM_TRIAL = "RST-VOL-003"
 
 
 def evidence(
@@ -58,17 +26,14 @@ def evidence(
     A failed or inconclusive subject that cannot be attributed to one workload prevents a proof for all workloads of
     its namespace, or of the cluster if it has none.
     """
-    experiment = TRIALS.get(result.check)
+    experiment = declared_trials().get(result.check)
     time = moment(result.started)
     if experiment is None or time is None or result.verdict is Verdict.NOT_EVALUATED:
         return
 
-    subjects = _Subjects(result, workloads)
+    subjects = _Subjects(result, experiment, workloads)
     failed, passed, doubted = subjects.by_verdict(result.findings)
-    fault = experiment.fault
-    # That check stops a node instead if the cluster has no zone that it may stop.
-    if result.check == _ZONE_OR_NODE_TRIAL:
-        fault = _lost_domain(result)
+    fault = _lost_domain(result) if experiment.or_node else experiment.fault
 
     for workload, finding in failed.items():
         detail = f"{finding.subject}: {finding.seen}"
@@ -78,7 +43,7 @@ def evidence(
     if not (finished and _has_ended(result) and all_kept(result)) or "" in doubted:
         return
 
-    measures_requests = fault not in {"restore", "drain"} and result.check != _DATABASE_TRIAL
+    measures_requests = fault not in {"restore", "drain"} and experiment.subjects != "databases"
     for workload in passed:
         if workload in failed or workload in doubted or workload.namespace in doubted:
             continue
@@ -105,8 +70,8 @@ def _has_ended(result: Result) -> bool:
 class _Subjects:
     """Attributes the subjects of a result, such as pods, Services and claims, to workloads."""
 
-    def __init__(self, result: Result, workloads: Collection[Ref]) -> None:
-        self._check = result.check
+    def __init__(self, result: Result, trial: FaultTrial, workloads: Collection[Ref]) -> None:
+        self._trial = trial
         self._sources: dict[str, str] = {}
         """The namespace that each restored namespace came from."""
         for row in result.tables.get("namespaces", ()):
@@ -166,9 +131,9 @@ class _Subjects:
             return [ref]
         if ref in self._backends:
             return self._backends[ref]
-        if self._check == _DATABASE_TRIAL:
+        if self._trial.subjects == "databases":
             return [w for w in candidates if (w.kind, w.name) == ("StatefulSet", ref.name)]
-        if certain and self._check != _CLAIM_TRIAL:
+        if certain and self._trial.subjects != "claims":
             return []
 
         return sorted(
