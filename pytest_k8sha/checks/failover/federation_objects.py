@@ -2,35 +2,29 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import cache
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.listing.compressed_list import CompressedList
+from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.kubernetes.conditions import condition, is_condition_outdated
 from pytest_k8sha.core.kubernetes.objects import group_of, is_being_deleted
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.lint.containers.pods import Scope
+from pytest_k8sha.lint.live.verdicts import judge_object
 from pytest_k8sha.models.workloads.objects import age
 from pytest_k8sha.models.workloads.resource_checks import Problem
 from pytest_k8sha.models.workloads.results import require
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
-    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge
+    from pytest_k8sha.lint.live.verdicts import LiveRule
 
-    Rules = Mapping[tuple[str, str], Callable[[Object, Scope], Iterable[Finding | Problem]]]
+    Rules = Mapping[tuple[str, str], LiveRule]
     """Rules by the API group and kind of their objects."""
-
-
-class NoStatus(Exception):
-    """The controller has not reported on an object, or on its latest change. The object is inconclusive."""
-
-
-class Skipped(Exception):
-    """A rule cannot evaluate the rest of an object. The object is listed as skipped."""
 
 
 def scope_of(cluster: Cluster) -> Scope:
@@ -63,40 +57,26 @@ def judge_objects(judge: Judge, cluster: Cluster, rules: Rules, description: str
     objects = [obj for key in rules for obj in scope.objects(*key) if not is_being_deleted(obj)]
     require(objects, description)
     for obj in objects:
-        findings_before = len(judge.findings)
+        rule = rules[group_of(obj), obj["kind"]]
         namespace = obj["metadata"].get("namespace", "")
-        try:
-            for problem in rules[group_of(obj), obj["kind"]](obj, scope):
-                if not isinstance(problem, Problem) and problem.severity == "note":
-                    continue
-                message = str(problem) if isinstance(problem, Problem) else problem.seen
-                judge.failed(
-                    obj, seen=message, remedy=problem.remedy, code=problem.code, namespace=namespace
-                )
-        except NoStatus as reason:
-            judge.inconclusive(obj, str(reason))
-        except Skipped as reason:
-            judge.skipped(obj, str(reason))
-
-        if len(judge.findings) == findings_before:
-            judge.passed(obj, "no problems found")
+        judge_object(judge, obj, scope, rule, lambda mistake: mistake.severity != "note", namespace)
 
 
 def require_recent(timestamp: str | None, max_age: float, event: str) -> None:
-    """Raises `NoStatus` if a periodic ``event`` is overdue. A controller that has stopped leaves its last status."""
+    """Raises `Inconclusive` if a periodic ``event`` is overdue. A stopped controller leaves its last status."""
     if timestamp and age(timestamp) > max_age:
-        raise NoStatus(
+        raise Inconclusive(
             f"the status is out of date: {event} at {timestamp}; check that the controller is running"
         )
 
 
 def unmet(obj: Object, *types: str, remedy: str = "") -> Iterator[Problem]:
-    """Yields a problem for the first of the conditions that is not True. Raises `NoStatus` if one is missing, or
+    """Yields a problem for the first of the conditions that is not True. Raises `Inconclusive` if one is missing, or
     describes an earlier generation."""
     for name in types:
         state = condition(obj, name)
         if not state:
-            raise NoStatus(f"no controller has set the condition {name}")
+            raise Inconclusive(f"no controller has set the condition {name}")
         if state.get("status") != "True":
             details = [state.get("reason"), redact_text(state.get("message"))]
             reason = ": ".join(filter(None, details))
@@ -104,4 +84,6 @@ def unmet(obj: Object, *types: str, remedy: str = "") -> Iterator[Problem]:
             yield Problem(message, f"condition:{name}", remedy=remedy)
             return
         if is_condition_outdated(obj, state):
-            raise NoStatus(f"the condition {name} describes an earlier generation of the object")
+            raise Inconclusive(
+                f"the condition {name} describes an earlier generation of the object"
+            )

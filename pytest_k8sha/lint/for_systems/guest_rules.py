@@ -6,12 +6,12 @@ from collections.abc import Iterable, Iterator, Sequence
 from ipaddress import ip_network
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
+from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted
-from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.lint.containers.pods import Scope
 from pytest_k8sha.lint.declarations import combined
 from pytest_k8sha.lint.engine.finding import FieldPath, Rule
+from pytest_k8sha.lint.live.verdicts import judge_object
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
@@ -73,19 +73,5 @@ def judge_objects(judge: Judge, cluster: Cluster, *tables: ObjectRules) -> None:
     for obj, rule in objects:
         if is_being_deleted(obj):
             judge.skipped(obj, "it is being deleted")
-            continue
-
-        before = len(judge.findings)
-        try:
-            for mistake in rule(obj, scope):
-                judge.failed(obj, seen=mistake.seen, remedy=mistake.remedy, code=mistake.code)
-        except Inconclusive as reason:
-            judge.inconclusive(obj, str(reason))
-        except NotEvaluated as reason:
-            del judge.findings[before:]  # the mistakes of a skipped object do not count
-            judge.skipped(obj, str(reason))
-        except ValueError as error:
-            judge.inconclusive(obj, f"a field has an invalid value: {redact_text(error)}")
-
-        if len(judge.findings) == before:
-            judge.passed(obj, "no problems found")
+        else:
+            judge_object(judge, obj, scope, rule, counts=lambda _: True)

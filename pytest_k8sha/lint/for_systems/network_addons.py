@@ -9,17 +9,15 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core.kubernetes import taints
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.rollouts import update_limits
-from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.core.text import noun_for
 from pytest_k8sha.lint.containers.pods import PROBES, Container, Pod, Scope
-from pytest_k8sha.lint.engine.finding import FieldPath, Rule, Severity, severity_of
+from pytest_k8sha.lint.engine.finding import FieldPath, Rule, Severity
+from pytest_k8sha.lint.live.verdicts import is_error
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.core.verdicts.judge import Judge
-    from pytest_k8sha.lint.declarations import ObjectRule
 
 
 REJECTED = Rule(
@@ -124,21 +122,9 @@ def certainty(scope: Scope) -> Severity:
     return "error" if is_cluster(scope) else "warning"
 
 
-def judge_object(
-    judge: Judge, obj: Object, scope: Scope, rule: ObjectRule, also: Collection[Rule] = ()
-) -> None:
-    """Reports the errors of an object, and its mistakes of the rules in ``also``."""
-    try:
-        mistakes = [m for m in rule(obj, scope) if severity_of(m) == "error" or m.rule in also]
-    except (AttributeError, LookupError, TypeError, ValueError) as error:
-        judge.inconclusive(obj, f"a field has an unexpected type: {redact_text(error)}")
-        return
-
-    for mistake in mistakes:
-        judge.failed(obj, seen=mistake.seen, remedy=mistake.remedy, code=mistake.code)
-
-    if not mistakes:
-        judge.passed(obj, "no rule found an error")
+def is_error_or_unused(mistake: Finding) -> bool:
+    """Whether a mistake in a policy fails it on a cluster, where all the pods that it could select are known."""
+    return is_error(mistake) or mistake.rule is UNUSED_POLICY
 
 
 def value_of(at: FieldPath) -> Any:

@@ -7,8 +7,6 @@ from functools import cache, partial
 from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.checks.failover.federation_objects import (
-    NoStatus,
-    Skipped,
     current_objects,
     judge_objects,
     require_recent,
@@ -16,7 +14,8 @@ from pytest_k8sha.checks.failover.federation_objects import (
 )
 from pytest_k8sha.core.durations import DAY
 from pytest_k8sha.experiments.federation.propagation import CHANGE_CONTROLS
-from pytest_k8sha.extension import Cause, Problem, check, name_of, owner_of, value_at
+from pytest_k8sha.extension import Cause, Inconclusive, Problem, check, name_of, owner_of, value_at
+from pytest_k8sha.lint.live.verdicts import Skipped
 from pytest_k8sha.systems.argo_cd.lint_rules import GROUP, RULES, overrides_template
 
 if TYPE_CHECKING:
@@ -93,7 +92,7 @@ def _applications(
             pending.add(name)
 
     if pending:
-        raise NoStatus(
+        raise Inconclusive(
             f"Argo CD does not report yet that these Applications are healthy: {', '.join(sorted(pending))}"
         )
 

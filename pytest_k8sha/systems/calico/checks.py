@@ -19,11 +19,11 @@ from pytest_k8sha.extension import (
     value_at,
 )
 from pytest_k8sha.lint.for_systems.network_addons import (
-    UNUSED_POLICY,
     ClusterScope,
     container_of,
-    judge_object,
+    is_error_or_unused,
 )
+from pytest_k8sha.lint.live.verdicts import judge_object
 from pytest_k8sha.models.workloads.model import require
 from pytest_k8sha.systems.calico import manifest_rules, policy_rules, pool_rules
 from pytest_k8sha.systems.calico.lint_rules import SETTINGS
@@ -189,7 +189,7 @@ def check_policies(cluster: Cluster, judge: Judge) -> None:
     ]
     require(policies, "NetworkPolicy or GlobalNetworkPolicy of Calico")
     for policy in policies:
-        judge_object(judge, policy, scope, policy_rules.policy_mistakes, also=[UNUSED_POLICY])
+        judge_object(judge, policy, scope, policy_rules.policy_mistakes, is_error_or_unused)
 
 
 CHECKS = [check_settings, check_status, check_policies]

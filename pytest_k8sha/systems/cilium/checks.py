@@ -9,11 +9,11 @@ from pytest_k8sha.checks.tenancy.controls import NETWORK_SEGMENTATION
 from pytest_k8sha.core import clock
 from pytest_k8sha.extension import Cause, K8shaError, NotEvaluated, ObjectRef, check
 from pytest_k8sha.lint.for_systems.network_addons import (
-    UNUSED_POLICY,
     ClusterScope,
     container_of,
-    judge_object,
+    is_error_or_unused,
 )
+from pytest_k8sha.lint.live.verdicts import judge_object
 from pytest_k8sha.models.network.address_ranges import cluster_reader
 from pytest_k8sha.models.workloads.results import require
 from pytest_k8sha.systems.cilium import (
@@ -145,7 +145,7 @@ def check_policies(cluster: Cluster, judge: Judge) -> None:
     policies = policy_rules.policies_in(scope)
     require(policies, " or ".join(policy_rules.KINDS))
     for policy in policies:
-        judge_object(judge, policy, scope, policy_rules.policy_mistakes, also=[UNUSED_POLICY])
+        judge_object(judge, policy, scope, policy_rules.policy_mistakes, is_error_or_unused)
 
 
 @check(

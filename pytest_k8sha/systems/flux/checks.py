@@ -6,14 +6,13 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.checks.failover.federation_objects import (
-    NoStatus,
     judge_objects,
     require_recent,
     unmet,
 )
 from pytest_k8sha.core.durations import HOUR, seconds
 from pytest_k8sha.experiments.federation.propagation import CHANGE_CONTROLS
-from pytest_k8sha.extension import Cause, Problem, check, condition, value_at
+from pytest_k8sha.extension import Cause, Inconclusive, Problem, check, condition, value_at
 from pytest_k8sha.systems.flux.lint_rules import KUSTOMIZE, RULES
 
 if TYPE_CHECKING:
@@ -40,7 +39,7 @@ def _reconciled(obj: Object, _: Scope) -> Iterator[Problem]:
             remedy=remedy,
         )
     elif ready.get("status") == "Unknown":
-        raise NoStatus("it is being reconciled")
+        raise Inconclusive("it is being reconciled")
     elif ready.get("status") == "False":
         yield Problem(f"Ready is False ({ready.get('reason')})", "condition:Ready")
     else:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.kubernetes.objects import namespace_of
 from pytest_k8sha.extension import name_of, value_at
-from pytest_k8sha.lint.engine.finding import severity_of
+from pytest_k8sha.lint.live.verdicts import is_error, judge_object
 from pytest_k8sha.models.workloads.resource_checks import selected_namespaces
 from pytest_k8sha.models.workloads.results import require
 from pytest_k8sha.systems.istio.lint_rules import ISTIO_RULES
@@ -16,7 +16,7 @@ from pytest_k8sha.systems.istio.mesh_objects import NETWORKING, SECURITY, Cluste
 from pytest_k8sha.systems.istio.policy_evaluation import ROOT_NAMESPACES
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Finding, Judge, Object
+    from pytest_k8sha.extension import Cluster, Finding, Judge, Object, Scope
 
 
 def _mesh_config_maps(cluster: Cluster) -> list[Object]:
@@ -75,10 +75,6 @@ def selected(objects: Iterable[Object], request: Any) -> list[Object]:
     return [obj for obj in objects if not namespaces or namespace_of(obj) in namespaces]
 
 
-def is_error(mistake: Finding) -> bool:
-    return severity_of(mistake) == "error"
-
-
 def judge_kinds(
     scope: ClusterScope,
     judge: Judge,
@@ -94,23 +90,10 @@ def judge_kinds(
         (obj for kind, (group, _) in rules.items() for obj in scope.objects(group, kind)), request
     )
     require(objects, " or ".join(kinds))
+
+    def once_per_code(obj: Object, scope: Scope) -> Iterable[Finding]:
+        _, rule = rules[obj["kind"]]
+        return {mistake.code: mistake for mistake in rule(obj, scope) if counts(mistake)}.values()
+
     for obj in objects:
-        try:
-            _, rule = rules[obj["kind"]]
-            mistakes = {mistake.code: mistake for mistake in rule(obj, scope) if counts(mistake)}
-        except AttributeError, LookupError, TypeError, ValueError:
-            # The CRDs of old releases require few fields.
-            judge.inconclusive(obj, "a field is missing or has an unexpected type")
-            continue
-
-        for code, mistake in mistakes.items():
-            judge.failed(
-                obj,
-                seen=mistake.seen,
-                remedy=mistake.remedy,
-                code=code,
-                namespace=namespace_of(obj),
-            )
-
-        if not mistakes:
-            judge.passed(obj, "no rule found an error")
+        judge_object(judge, obj, scope, once_per_code, counts, namespace_of(obj))

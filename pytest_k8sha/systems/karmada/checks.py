@@ -6,15 +6,14 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.checks.failover.federation_objects import (
-    NoStatus,
-    Skipped,
     judge_objects,
     scope_of,
     unmet,
 )
 from pytest_k8sha.core.kubernetes.taints import tolerates_forever
 from pytest_k8sha.experiments.federation.propagation import CHANGE_CONTROLS
-from pytest_k8sha.extension import Cause, Problem, check, name_of, selects, value_at
+from pytest_k8sha.extension import Cause, Inconclusive, Problem, check, name_of, selects, value_at
+from pytest_k8sha.lint.live.verdicts import Skipped
 from pytest_k8sha.models.workloads.results import require
 from pytest_k8sha.systems.karmada.failover import REMEDY
 from pytest_k8sha.systems.karmada.lint_rules import (
@@ -49,7 +48,7 @@ def _binding_problems(binding: Object, _: Scope) -> Iterator[Problem]:
 
     observed = value_at(binding, "status.schedulerObservedGeneration") or 0
     if spec.get("placement") and 0 < observed < binding["metadata"].get("generation", 0):
-        raise NoStatus("the scheduler has not confirmed its latest change")
+        raise Inconclusive("the scheduler has not confirmed its latest change")
 
     unknown = [
         state["clusterName"]
@@ -59,7 +58,7 @@ def _binding_problems(binding: Object, _: Scope) -> Iterator[Problem]:
     if unknown:
         reason = f"it is applied, but Karmada does not know its health in {', '.join(unknown)}"
         if value_at(spec, "resource.kind") in _HAVE_HEALTH:
-            raise NoStatus(reason)
+            raise Inconclusive(reason)
         raise Skipped(reason)
 
 
@@ -96,7 +95,7 @@ def _dispatch_problems(binding: Object, states: list[Object]) -> Iterator[Proble
     elif spec.get("clusters") or spec.get("requiredBy"):
         yield from unmet(binding, "FullyApplied")
     elif not spec.get("placement"):
-        raise NoStatus("it has neither a placement nor a workload that requires it")
+        raise Inconclusive("it has neither a placement nor a workload that requires it")
 
 
 def _tolerates_forever(policy: Object, taint: Object) -> bool:

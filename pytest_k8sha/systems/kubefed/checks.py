@@ -6,7 +6,6 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.checks.failover.federation_objects import (
-    NoStatus,
     judge_objects,
     require_recent,
     unmet,
@@ -14,7 +13,7 @@ from pytest_k8sha.checks.failover.federation_objects import (
 from pytest_k8sha.core.durations import HOUR
 from pytest_k8sha.core.kubernetes.conditions import is_condition_true
 from pytest_k8sha.experiments.federation.propagation import CHANGE_CONTROLS
-from pytest_k8sha.extension import Cause, Problem, check, condition, value_at
+from pytest_k8sha.extension import Cause, Inconclusive, Problem, check, condition, value_at
 from pytest_k8sha.systems.kubefed.lint_rules import KINDS, RULES, TYPES
 
 if TYPE_CHECKING:
@@ -62,7 +61,7 @@ def _propagation(obj: Object, scope: Scope) -> Iterator[Problem]:
         None,
         obj["metadata"].get("generation"),
     }:
-        raise NoStatus("its status describes an earlier generation")
+        raise Inconclusive("its status describes an earlier generation")
     elif not states:
         remedy = "make its placement and that of its FederatedNamespace select a common cluster"
         yield Problem("it is in no cluster", "no-cluster", remedy=remedy)

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.failover.federation_objects import Skipped
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.extension import Problem, condition, value_at
+from pytest_k8sha.lint.live.verdicts import Skipped
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Object
