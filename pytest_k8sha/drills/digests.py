@@ -7,8 +7,8 @@ import os
 import re
 from pathlib import Path
 
+from pytest_k8sha.core import text_files
 from pytest_k8sha.core.safety.redact import Redactor, is_credential
-from pytest_k8sha.core.yaml_io.encoding import decoded
 from pytest_k8sha.drills.continuity.drill_record import InputFile
 
 CREDENTIALS = "credentials"
@@ -76,12 +76,7 @@ def _text(path: Path) -> str:
     if path.stat().st_size > _SEARCHED_SIZE:
         return ""
 
-    content = path.read_bytes()
-    try:
-        return decoded(content)
-    except UnicodeError:
-        # Latin-1 keeps each byte, and the names of credentials are ASCII.
-        return content.decode("latin-1")
+    return text_files.searchable(path.read_bytes())
 
 
 def _may_be_bare_secret(path: Path, text: str) -> bool:

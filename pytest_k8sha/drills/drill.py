@@ -9,10 +9,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha import __version__
+from pytest_k8sha.core import text_files
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.safety.redact import Redactor
 from pytest_k8sha.core.upgrade import node_ids
-from pytest_k8sha.core.yaml_io.encoding import decoded
 from pytest_k8sha.drills import command_masks
 from pytest_k8sha.drills.continuity import drill_record
 from pytest_k8sha.drills.spec import DrillSpec, DrillStep, Location, SiteLoss, step_id, walk
@@ -65,7 +65,7 @@ class Drill:
     @property
     def masked_source(self) -> bytes:
         """The file as a record keeps it, without what may be a credential."""
-        text = decoded(self.source)
+        text = text_files.decode(self.source, self.path)
         masked = Redactor().text(command_masks.mask_file(text))
         return self.source if masked == text else masked.encode()
 

@@ -8,9 +8,8 @@ from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.run import RunFolder
-from pytest_k8sha.core import clock
+from pytest_k8sha.core import clock, text_files
 from pytest_k8sha.core.errors import Inconclusive, K8shaError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.notifications.safe_text import SafeText
@@ -118,7 +117,7 @@ class Runner:
         else:
             recorder.write(result.plan)
 
-        text = manifests.decoded(drill.masked_source)
+        text = text_files.decode(drill.masked_source, drill.path)
         redacted = recorder.redactor.text(text)
         recorder.attach("drill.yaml", drill.masked_source if redacted == text else redacted)
         self.context = Context(

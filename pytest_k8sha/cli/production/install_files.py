@@ -6,9 +6,8 @@ import re
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
-from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.registry import Registry
-from pytest_k8sha.core import commands, temporary, yaml_io
+from pytest_k8sha.core import commands, temporary, text_files, yaml_io
 from pytest_k8sha.core.errors import FileProblems, UsageError
 from pytest_k8sha.core.safety import written_credentials
 from pytest_k8sha.core.yaml_io.documents import parse
@@ -31,7 +30,7 @@ def read(paths: list[tuple[str, Path | None]], job: str, namespace: str) -> dict
                 "each file needs a unique name of letters, digits and . _ -", value=str(path)
             )
 
-        files[name] = manifests.read(path)
+        files[name] = text_files.read(path)
         _refuse_credentials(name, path, files[name], secret_command(job, namespace, [str(path)]))
 
     _validate(files)

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import quote
 
 from pytest_k8sha.clusters.kube.kubeconfig_rules import mistyped_fields
+from pytest_k8sha.core import text_files
 from pytest_k8sha.core.errors import EnvironmentFailure, FileProblem, FileProblems, UsageError
 from pytest_k8sha.core.network.addresses import join_host_port
 from pytest_k8sha.core.settings import NO_HOME
@@ -204,16 +205,10 @@ def _read(path: Path) -> dict[str, Any]:
 
 
 def _parse(path: Path) -> Any:
-    from pytest_k8sha.clusters.kube import manifests
     from pytest_k8sha.core import yaml_io
 
     try:
-        return yaml_io.load(manifests.text_of(path))
-    except OSError as error:
-        problem = FileProblem(str(path), 0, "", f"cannot be read ({error.strerror})")
-        raise FileProblems([problem]) from error
-    except UnicodeDecodeError as error:
-        raise FileProblems([manifests.undecodable(str(path), error)]) from None
+        return yaml_io.load(text_files.read(path))
     except yaml_io.InvalidYaml as error:
         raise FileProblems([FileProblem(str(path), error.line, "", error.message)]) from None
 

@@ -14,10 +14,6 @@ from pytest_k8sha.core.runtime import garbage_collection
 from pytest_k8sha.core.yaml_io import SUFFIXES
 from pytest_k8sha.core.yaml_io import documents as yaml_documents
 from pytest_k8sha.core.yaml_io.documents import line_of as line_of
-from pytest_k8sha.core.yaml_io.encoding import decoded as decoded
-from pytest_k8sha.core.yaml_io.encoding import read as read
-from pytest_k8sha.core.yaml_io.encoding import text_of as text_of
-from pytest_k8sha.core.yaml_io.encoding import undecodable as undecodable
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.yaml_io.values import Lines

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from urllib.parse import SplitResult, parse_qs, unquote, urlsplit
 
-from pytest_k8sha.core import limits
+from pytest_k8sha.core import limits, text_files
 from pytest_k8sha.core.errors import UsageError
 
 VARIABLE = "K8SHA_NOTIFY"
@@ -112,10 +112,7 @@ def _urls(reference: str) -> list[str]:
 
 
 def _read(path: Path) -> str:
-    from pytest_k8sha.core.yaml_io.encoding import encoding_of
-
-    content = limits.read_bytes(path)
-    return content.decode(encoding_of(content), "replace")
+    return text_files.searchable(limits.read_bytes(path))
 
 
 def _parse(text: str, source: str) -> Receiver:

@@ -7,9 +7,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from pytest_k8sha.core import limits
+from pytest_k8sha.core import limits, text_files
 from pytest_k8sha.core.errors import FileProblem, FileProblems
-from pytest_k8sha.core.yaml_io.encoding import read
 from pytest_k8sha.core.yaml_io.parser import InvalidYaml, parse_with
 from pytest_k8sha.core.yaml_io.values import Builder, Lines, Scalars
 
@@ -107,7 +106,7 @@ def parse_file(
 ) -> list[tuple[Any, Lines]]:
     """As `parse`, for a file; one that cannot be read is a problem."""
     try:
-        return parse(read(path), str(path), problems, scalars=scalars)
+        return parse(text_files.read(path), str(path), problems, scalars=scalars)
     except FileProblems as error:
         problems += error.problems
         return []

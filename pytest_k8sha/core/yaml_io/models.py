@@ -15,9 +15,9 @@ from typing import Any
 
 from pydantic import BaseModel, ValidationError
 
+from pytest_k8sha.core import text_files
 from pytest_k8sha.core.errors import FileProblem, FileProblems
 from pytest_k8sha.core.yaml_io.documents import FieldError, parse, single_mapping
-from pytest_k8sha.core.yaml_io.encoding import read
 from pytest_k8sha.core.yaml_io.parser import odd_character
 from pytest_k8sha.core.yaml_io.values import Lines
 
@@ -47,7 +47,7 @@ def load[Model: BaseModel](
 
     Raises `FileProblems` with every validation error, each with its line and field.
     """
-    return load_text(read(path), str(path), model, expected=expected, further=further)
+    return load_text(text_files.read(path), str(path), model, expected=expected, further=further)
 
 
 def load_text[Model: BaseModel](

@@ -8,8 +8,8 @@ from contextlib import suppress
 from hashlib import sha256
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.core import limits, yaml_io
-from pytest_k8sha.core.yaml_io.encoding import decoded
+from pytest_k8sha.core import limits, text_files, yaml_io
+from pytest_k8sha.core.errors import FileProblems
 
 if TYPE_CHECKING:
     from pytest_k8sha.drills.continuity.drill_record import DrillResult
@@ -32,10 +32,10 @@ def content(run: DrillResult) -> Mapping[str, Any]:
 
     # An unpacked evidence pack keeps the copy apart from its record.
     for path in (folder / FILE, folder / "attachments" / FILE):
-        with suppress(OSError, ValueError, yaml_io.InvalidYaml, limits.LimitExceeded):
+        with suppress(OSError, ValueError, yaml_io.InvalidYaml, FileProblems):
             source = limits.read_bytes(path)
             if sha256(source).hexdigest() in recorded:
-                data = yaml_io.load(decoded(source), scalars="k8sha")
+                data = yaml_io.load(text_files.decode(source, path), scalars="k8sha")
                 return data if isinstance(data, dict) else {}
     return {}
 

@@ -12,9 +12,8 @@ from contextlib import contextmanager
 from difflib import SequenceMatcher
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.core import files, limits, yaml_io
+from pytest_k8sha.core import files, limits, text_files, yaml_io
 from pytest_k8sha.core.errors import EnvironmentFailure, FileProblems, UsageError
-from pytest_k8sha.core.yaml_io import encoding
 from pytest_k8sha.models.impact_analysis import documents
 
 if TYPE_CHECKING:
@@ -98,7 +97,7 @@ def _write(document: Document, text: str) -> None:
     """Replaces the document's text in its file."""
     path = document.path.resolve()
     content = limits.read_bytes(path)
-    source = encoding.decoded(content)
+    source = text_files.decode(content, path)
     current = documents.parse(document.path, source)
     index = next(
         (index for index, other in enumerate(current) if other.text == document.text), None
@@ -127,7 +126,9 @@ def _write(document: Document, text: str) -> None:
         )
 
     try:
-        files.write(path, encoding.encoded_like(result, content), mode=path.stat().st_mode & 0o777)
+        files.write(
+            path, text_files.encoded_like(result, content), mode=path.stat().st_mode & 0o777
+        )
     except OSError as error:
         raise EnvironmentFailure(f"{path} cannot be written ({error.strerror})") from error
 

@@ -9,9 +9,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.core import text_files
 from pytest_k8sha.core.errors import FileProblem, FileProblems
 from pytest_k8sha.core.limits import MIB
-from pytest_k8sha.core.yaml_io import encoding
 from pytest_k8sha.drills.continuity import improvements, incidents, schedule
 from pytest_k8sha.models.impact_analysis import bia, documents
 from pytest_k8sha.models.impact_analysis.entries import similar_key
@@ -175,7 +175,7 @@ def _mentions_key(file: Path) -> bool:
             start = stream.read(MIB)
     except OSError:
         return file.exists()
-    return _KEY.search(start.decode(encoding.encoding_of(start), "replace")) is not None
+    return _KEY.search(text_files.searchable(start)) is not None
 
 
 def _misspelt_keys(document: Document) -> list[FileProblem]:

@@ -11,11 +11,11 @@ from typing import TYPE_CHECKING, Any
 
 from ruamel.yaml.scalarstring import DoubleQuotedScalarString
 
-from pytest_k8sha.core import yaml_io
+from pytest_k8sha.core import text_files, yaml_io
 from pytest_k8sha.core.errors import EnvironmentFailure, Inconclusive, UsageError
 from pytest_k8sha.core.runtime import file_locks
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.core.yaml_io import SUFFIXES, encoding
+from pytest_k8sha.core.yaml_io import SUFFIXES
 from pytest_k8sha.drills.continuity import drill_copy, files, metrics, proof
 from pytest_k8sha.drills.continuity.editing import edited
 from pytest_k8sha.drills.continuity.history import History, cluster_uids
@@ -87,11 +87,11 @@ def _locked(path: Path) -> Iterator[None]:
 
 def _is_blank(path: Path) -> bool:
     """Whether a file is missing, or has only comments."""
-    return not path.exists() or (path.is_file() and yaml_io.is_blank(encoding.read(path)))
+    return not path.exists() or (path.is_file() and yaml_io.is_blank(text_files.read(path)))
 
 
 def _start_list(path: Path) -> None:
-    comments = encoding.read(path).splitlines() if path.exists() else []
+    comments = text_files.read(path).splitlines() if path.exists() else []
     path.write_text("\n".join([*comments, "improvements: []", ""]), "utf-8")
 
 

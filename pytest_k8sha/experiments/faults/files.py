@@ -12,9 +12,10 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from pytest_k8sha.core import text_files
 from pytest_k8sha.core.errors import FileProblem, FileProblems, UsageError
 from pytest_k8sha.core.kubernetes.objects import value_at
-from pytest_k8sha.core.yaml_io import encoding, values
+from pytest_k8sha.core.yaml_io import values
 from pytest_k8sha.core.yaml_io.documents import Document, line_of, parse
 from pytest_k8sha.core.yaml_io.models import validate
 from pytest_k8sha.experiments.faults.manifests import (
@@ -81,7 +82,7 @@ def _load_file(
     ``to_lint`` if it has the manifest of an engine."""
     if text is None:
         try:
-            text = encoding.read(path)
+            text = text_files.read(path)
         except FileProblems as error:
             problems += error.problems
             return []

@@ -7,8 +7,8 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
 from pytest_k8sha.clusters.kube.manifests import substitute
+from pytest_k8sha.core import text_files
 from pytest_k8sha.core.errors import UsageError
-from pytest_k8sha.core.yaml_io.encoding import read
 
 __tracebackhide__ = True  # pytest shows the test's line, not this module's frames
 
@@ -23,7 +23,7 @@ def filled_texts(
 
     Raises `FileProblems` if a file cannot be read, and `UsageError` for a variable that is invalid or unused.
     """
-    texts = {path: read(path) for path in paths}
+    texts = {path: text_files.read(path) for path in paths}
 
     def is_used(name: str) -> bool:
         return any(f"${{{name}}}" in text for text in texts.values())

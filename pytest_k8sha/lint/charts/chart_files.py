@@ -12,8 +12,7 @@ from dataclasses import dataclass, field
 from pathlib import Path, PurePosixPath
 from typing import Any
 
-from pytest_k8sha.core import limits
-from pytest_k8sha.core.yaml_io import encoding
+from pytest_k8sha.core import limits, text_files
 from pytest_k8sha.lint.sources.unrendered import (
     CHART,
     dependencies_in,
@@ -100,11 +99,7 @@ def write(files: Files, folder: Path) -> None:
 
 def text(files: Files, path: PurePosixPath) -> str:
     """Returns the text of a file; empty if the chart does not have it."""
-    content = files.get(path, b"")
-    try:
-        return encoding.decoded(content)
-    except UnicodeDecodeError:
-        return content.decode(errors="replace")
+    return text_files.searchable(files.get(path, b""))
 
 
 def default_values(files: Files) -> dict[str, Any]:

@@ -7,9 +7,8 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from pytest_k8sha.core import limits, yaml_io
+from pytest_k8sha.core import limits, text_files, yaml_io
 from pytest_k8sha.core.errors import EnvironmentFailure, FileProblem, FileProblems
-from pytest_k8sha.core.yaml_io import encoding
 
 SUFFIXES = (*yaml_io.SUFFIXES, ".json")
 
@@ -62,11 +61,7 @@ def listing(folder: Path, *, also: Callable[[str], bool] = lambda _: False) -> L
 def read(path: Path) -> str:
     """The text of a file in UTF-8 or UTF-16. Raises `FileProblems` with one problem."""
     try:
-        return encoding.text_of(path)
-    except OSError as error:
-        problem = FileProblem(str(path), 0, "", f"cannot be read: {error.strerror or error}")
-    except UnicodeDecodeError as error:
-        problem = encoding.undecodable(str(path), error)
+        return text_files.read(path)
     except MemoryError:
         problem = FileProblem(str(path), 0, "", limits.OUT_OF_MEMORY)
 
@@ -76,7 +71,7 @@ def read(path: Path) -> str:
 def write(path: Path, text: str) -> None:
     """Replaces the text of a file, and keeps its encoding and byte order mark. Raises `EnvironmentFailure`."""
     try:
-        path.write_bytes(encoding.encoded_like(text, limits.read_bytes(path)))
+        path.write_bytes(text_files.encoded_like(text, limits.read_bytes(path)))
     except OSError as error:
         raise EnvironmentFailure(
             f"the file cannot be written: {error.strerror}", value=str(path)

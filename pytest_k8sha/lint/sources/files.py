@@ -10,9 +10,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import IO
 
-from pytest_k8sha.core import limits
+from pytest_k8sha.core import limits, text_files
 from pytest_k8sha.core.errors import FileProblem, FileProblems
-from pytest_k8sha.core.yaml_io import encoding
 from pytest_k8sha.lint.engine import source
 from pytest_k8sha.lint.for_systems import text_files
 from pytest_k8sha.lint.sources import roots, unrendered
@@ -219,9 +218,7 @@ def _read_stdin(result: Texts, stream: IO[bytes]) -> None:
     )
     text = ""
     try:
-        text = encoding.decoded(limits.read_stream(stream, STDIN, limits.FILE_SIZE))
-    except UnicodeDecodeError as error:
-        problem = encoding.undecodable(STDIN, error)
+        text = text_files.decode(limits.read_stream(stream, STDIN, limits.FILE_SIZE), STDIN)
     except FileProblems as error:
         problem = error.problems[0]
     except MemoryError:

@@ -11,12 +11,11 @@ from typing import TYPE_CHECKING, Any
 
 from pydantic import BaseModel
 
-from pytest_k8sha.core import yaml_io
+from pytest_k8sha.core import text_files, yaml_io
 from pytest_k8sha.core.errors import FileProblem, FileProblems
 from pytest_k8sha.core.limits import LimitExceeded
 from pytest_k8sha.core.runtime import garbage_collection
 from pytest_k8sha.core.yaml_io import documents as yaml_documents
-from pytest_k8sha.core.yaml_io import encoding
 from pytest_k8sha.core.yaml_io.models import validate
 from pytest_k8sha.models.impact_analysis.entries import SPELLINGS
 
@@ -77,7 +76,7 @@ class Document:
 
 def read(path: Path) -> list[Document]:
     """Returns the mappings in a file, with each ConfigMap replaced by those embedded in it. Raises `FileProblems`."""
-    return parse(path, encoding.read(path))
+    return parse(path, text_files.read(path))
 
 
 @garbage_collection.paused()

@@ -7,9 +7,8 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 
-from pytest_k8sha.core import files, limits, yaml_io
+from pytest_k8sha.core import files, limits, text_files, yaml_io
 from pytest_k8sha.core.errors import EnvironmentFailure
-from pytest_k8sha.core.yaml_io import encoding
 from pytest_k8sha.models.impact_analysis import documents
 from pytest_k8sha.results.exceptions import Rule, read
 
@@ -24,7 +23,7 @@ def add(path: Path, rules: Iterable[Rule]) -> None:
     """
     existing = read(path) if path.exists() else []
     original = limits.read_bytes(path) if path.exists() else HEAD.encode()
-    source = encoding.decoded(original)
+    source = text_files.decode(original, path)
     line_end = re.search(r"\r\n?|\n", source)
     newline = line_end[0] if line_end else "\n"
     source = re.sub(r"\r\n?", "\n", source)
@@ -41,7 +40,7 @@ def add(path: Path, rules: Iterable[Rule]) -> None:
         _add_or_renew(rule, document["exceptions"], existing)
 
     result = (before + yaml_io.dump_round_trip(yaml, document) + after).replace("\n", newline)
-    _write(path, encoding.encoded_like(result, original))
+    _write(path, text_files.encoded_like(result, original))
 
 
 def _add_or_renew(rule: Rule, entries: list[Any], existing: list[Rule]) -> None:

@@ -23,11 +23,12 @@ from pydantic import (
     model_validator,
 )
 
+from pytest_k8sha.core import text_files
 from pytest_k8sha.core.catalogue.check_index import prefixes_of
 from pytest_k8sha.core.catalogue.tags import Tag
 from pytest_k8sha.core.plan_file import Date, PlanModel
 from pytest_k8sha.core.upgrade import finding_texts
-from pytest_k8sha.core.yaml_io import encoding, is_blank, models
+from pytest_k8sha.core.yaml_io import is_blank, models
 from pytest_k8sha.results import chart_versions, connections
 from pytest_k8sha.results.findings import INCONCLUSIVE, Offender, cause_of, foreign_clusters, stable
 from pytest_k8sha.results.labels import listed
@@ -344,7 +345,7 @@ class ExceptionsFile(PlanModel):
 
 def read(path: Path) -> list[Rule]:
     """Reads an exceptions file. Raises `FileProblems` with all errors, each with line and field."""
-    text = encoding.read(path)
+    text = text_files.read(path)
     if is_blank(text):
         return []
     return models.load_text(text, str(path), ExceptionsFile).exceptions

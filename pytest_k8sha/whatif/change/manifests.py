@@ -8,11 +8,12 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.twin.resources import BUILT_IN_GROUPS
+from pytest_k8sha.core import text_files
 from pytest_k8sha.core.errors import FileProblem, FileProblems
 from pytest_k8sha.core.kubernetes import names
 from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.objects import group_of
-from pytest_k8sha.core.yaml_io import documents, encoding
+from pytest_k8sha.core.yaml_io import documents
 from pytest_k8sha.whatif.change.chart_output import Comments
 
 if TYPE_CHECKING:
@@ -98,7 +99,7 @@ def _files(path: Path) -> Iterator[Path]:
 
 def _with_lines(file: Path) -> Iterator[tuple[Object, int]]:
     """Yields each object of a file with its line number. The items of a List count as objects."""
-    text = encoding.read(file)
+    text = text_files.read(file)
     comments = Comments(text)
 
     for document, lines in documents.parse(text, str(file), []):

@@ -11,9 +11,8 @@ import shutil
 from pathlib import Path
 from typing import Any
 
-from pytest_k8sha.clusters.kube import manifests
-from pytest_k8sha.core import yaml_io
-from pytest_k8sha.core.errors import EnvironmentFailure
+from pytest_k8sha.core import text_files, yaml_io
+from pytest_k8sha.core.errors import EnvironmentFailure, FileProblems
 
 _DEFAULT = "~/.kube/kuberc"
 _ALLOWLIST = "credentialPluginAllowlist"
@@ -48,8 +47,8 @@ def require_allowed(command: str, program: str) -> None:
 def _read(path: Path) -> list[dict[str, Any]]:
     """Returns the documents of a kuberc, which can have one for each API version."""
     try:
-        documents = yaml_io.load_all(manifests.text_of(path))
-    except (OSError, UnicodeDecodeError, yaml_io.InvalidYaml) as error:
+        documents = yaml_io.load_all(text_files.read(path))
+    except (FileProblems, yaml_io.InvalidYaml) as error:
         raise EnvironmentFailure(
             f"it is unknown which credential plugins are allowed, because {path} cannot be read ({error})",
             remedy="correct the file, or set KUBERC=off",

@@ -15,7 +15,6 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.base import (
     STATE_FILE,
     ClusterState,
@@ -44,7 +43,7 @@ from pytest_k8sha.clusters.providers.kind.preflight import (
 )
 from pytest_k8sha.clusters.providers.local.nodes import accepts_pods
 from pytest_k8sha.clusters.providers.local.progress import ProgressReporter
-from pytest_k8sha.core import clock, files, wait
+from pytest_k8sha.core import clock, files, text_files, wait
 from pytest_k8sha.core.errors import (
     EnvironmentFailure,
     K8shaError,
@@ -264,7 +263,7 @@ class KindProvider(Provider):
         logs = Logs(request.place, cluster)
         config = request.place / "kind.yaml"
         config.write_text(
-            manifests.read(Path(options.config)) if options.config else options.configuration()
+            text_files.read(Path(options.config)) if options.config else options.configuration()
         )
         # Record the name first, so that the cluster can be removed even if this process is killed.
         request.journal.intent("kind", cluster=request.name, place=str(request.place), name=cluster)

@@ -4,6 +4,7 @@ point outside the backup."""
 from __future__ import annotations
 
 import codecs
+import json
 import lzma
 import struct
 import sys
@@ -20,7 +21,6 @@ from typing import IO, TYPE_CHECKING
 from pytest_k8sha.core import limits
 from pytest_k8sha.core.errors import FileProblem, FileProblems
 from pytest_k8sha.core.safety.archives import Archive, unpacked_too_large
-from pytest_k8sha.core.yaml_io.encoding import encoding_of
 from pytest_k8sha.experiments.backups.files import below
 
 if TYPE_CHECKING:
@@ -116,7 +116,7 @@ def _open(path: Path) -> IO[bytes]:
 def _is_text(start: bytes) -> bool:
     """Whether a file begins like the output of ``kubectl get -o yaml``, and not like an archive."""
     try:
-        text = codecs.getincrementaldecoder(encoding_of(start))().decode(start)
+        text = codecs.getincrementaldecoder(json.detect_encoding(start))().decode(start)
     except UnicodeDecodeError:
         return False
     return bool(text.strip()) and "\0" not in text

@@ -17,7 +17,7 @@ from pytest_k8sha import __version__
 from pytest_k8sha.clusters.kube import manifests, normalize
 from pytest_k8sha.clusters.kube.normalize import group_of
 from pytest_k8sha.clusters.kube.resources import Resource
-from pytest_k8sha.core import limits
+from pytest_k8sha.core import limits, text_files
 from pytest_k8sha.core.errors import (
     ApiError,
     FileProblem,
@@ -338,9 +338,9 @@ def _objects(content: bytes, name: str, problems: list[FileProblem]) -> Iterable
 def _documents(content: bytes, name: str, problems: list[FileProblem]) -> list[Any]:
     """Parses a YAML or JSON file. Adds its errors to ``problems``."""
     try:
-        text = manifests.decoded(content)
-    except UnicodeDecodeError as error:
-        problems.append(manifests.undecodable(name, error))
+        text = text_files.decode(content, name)
+    except FileProblems as error:
+        problems += error.problems
         return []
 
     if not name.lower().endswith(".json"):

@@ -8,9 +8,9 @@ from itertools import zip_longest
 from pathlib import Path
 from typing import Any
 
-from pytest_k8sha.core import commands
+from pytest_k8sha.core import commands, text_files
 from pytest_k8sha.core.errors import FileProblem, FileProblems
-from pytest_k8sha.core.yaml_io import documents, encoding
+from pytest_k8sha.core.yaml_io import documents
 
 NAME = "Chart.yaml"
 EXACT_VERSION = re.compile(r"v?\d+\.\d+\.\d+(?:[-+][\w.+-]+)?")
@@ -145,7 +145,7 @@ def _entries(document: documents.Document) -> list[tuple[str, str, str]]:
 
 def _document(path: Path) -> documents.Document:
     problems: list[FileProblem] = []
-    text = encoding.read(path)
+    text = text_files.read(path)
     parsed = documents.parse(text, str(path), problems, scalars_as_text=True, duplicate_keys=True)
     if problems:
         raise FileProblems(problems)

@@ -8,10 +8,10 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path, PurePath
 from typing import Any
 
-from pytest_k8sha.core import commands
+from pytest_k8sha.core import commands, text_files
 from pytest_k8sha.core.errors import FileProblem, FileProblems, UsageError
 from pytest_k8sha.core.files import write
-from pytest_k8sha.core.yaml_io import documents, encoding
+from pytest_k8sha.core.yaml_io import documents
 from pytest_k8sha.systems.helm.releases import downloads, folders
 
 __tracebackhide__ = True  # pytest would show the arguments, which have the values
@@ -49,7 +49,7 @@ def options(
 def read(file: Path) -> list[object]:
     """Returns the documents of a values file without validating it: its text if it has none, or nothing."""
     try:
-        text = encoding.read(file)
+        text = text_files.read(file)
     except FileProblems:
         return []
 
@@ -63,7 +63,7 @@ def _checked_file(name: str | Path, folder: Path, search: Sequence[Path]) -> Pat
         message = "does not exist; pass the path of a values file"
         raise FileProblems([FileProblem(downloads.public(str(name)), 0, "", message)])
 
-    text = encoding.read(path)
+    text = text_files.read(path)
     _validate(text, folders.shown(path))
 
     # A pipe can be read only once, and Helm does not read every encoding.

@@ -5,7 +5,7 @@ from datetime import date
 
 import pytest
 
-from pytest_k8sha.clusters.kube import manifests
+from pytest_k8sha.core import text_files
 from pytest_k8sha.core.notifications import receivers
 from pytest_k8sha.results import exceptions
 from pytest_k8sha.results.exceptions import exceptions_file
@@ -50,9 +50,9 @@ class TestAddingAnException:
         assert edited.read_bytes().startswith(byte_order_mark + HEADER.encode(encoding))
 
     def test_the_document_marker_stays_at_the_end(self, edited):
-        assert manifests.text_of(edited).endswith("---\r\n")
+        assert text_files.read(edited).endswith("---\r\n")
 
     def test_every_line_ends_with_crlf(self, edited):
-        text = manifests.text_of(edited)
+        text = text_files.read(edited)
 
         assert text.count("\n") == text.count("\r\n")
