@@ -18,13 +18,12 @@ __version__ = "0.1.0"
 getattr(__spec__.loader, "_must_rewrite", set()).discard(__name__)
 
 if TYPE_CHECKING:
+    from pytest_k8sha.api.backups import NamespaceBackup as NamespaceBackup
+    from pytest_k8sha.api.chaos import Chaos as Chaos
     from pytest_k8sha.api.cluster import Cluster as Cluster
     from pytest_k8sha.api.fleet import Fleet as Fleet
     from pytest_k8sha.charts.client import Helm as Helm
     from pytest_k8sha.clusters.kube.streaming.execute import ExecResult as ExecResult
-    from pytest_k8sha.clusters.methods.backup_verbs import NamespaceBackup as NamespaceBackup
-    from pytest_k8sha.clusters.methods.resilience_verbs import TrafficStats as TrafficStats
-    from pytest_k8sha.clusters.methods.write_verbs import Writes as Writes
     from pytest_k8sha.clusters.verbs.http_messages import RequestFailed as RequestFailed
     from pytest_k8sha.clusters.verbs.http_messages import Response as Response
     from pytest_k8sha.core.assertions.answers import AccessResult as AccessResult
@@ -62,14 +61,15 @@ if TYPE_CHECKING:
     from pytest_k8sha.experiments.probes.interval import Interval as Interval
     from pytest_k8sha.experiments.probes.pod_target import inside as inside
     from pytest_k8sha.experiments.probes.target import Target as Target
+    from pytest_k8sha.experiments.traffic.users import TrafficStats as TrafficStats
     from pytest_k8sha.experiments.writes.data_loss.ledger import Ledger as Ledger
     from pytest_k8sha.experiments.writes.data_loss.stores import ConfigMapStore as ConfigMapStore
     from pytest_k8sha.experiments.writes.data_loss.writer import LedgerWriter as LedgerWriter
+    from pytest_k8sha.experiments.writes.result import Writes as Writes
     from pytest_k8sha.models.fleet.overview import Overview as Overview
     from pytest_k8sha.models.tenants.guests.model import Guest as Guest
     from pytest_k8sha.models.tenants.tenant import Persona as Persona
     from pytest_k8sha.models.tenants.tenant import Tenant as Tenant
-    from pytest_k8sha.plugin.fixture_support.chaos_fixture import Chaos as Chaos
     from pytest_k8sha.plugin.fixture_support.fixture_helpers import Applier as Applier
     from pytest_k8sha.plugin.fixture_support.fixture_helpers import Diagnostics as Diagnostics
     from pytest_k8sha.plugin.options import Options as Options

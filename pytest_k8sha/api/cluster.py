@@ -1,8 +1,57 @@
-"""The API through which tests and checks use one cluster."""
+"""The methods with which a test measures a service, injects faults, and tests backups.
+
+The operations of kubectl are those of `ConnectedCluster`. Each method here imports its engine when it is called,
+because a read-only check needs none of them.
+"""
 
 from __future__ import annotations
 
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, ExitStack, contextmanager
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Self
+
+from pytest_k8sha.api.running_test import RunningTest, never_skipped
 from pytest_k8sha.clusters.cluster import ConnectedCluster
+from pytest_k8sha.clusters.verbs.base import no_test_error
+from pytest_k8sha.clusters.verbs.references import resolve
+from pytest_k8sha.clusters.verbs.restored_reads import PodRead
+from pytest_k8sha.clusters.verbs.timeouts import READY_TIMEOUT
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.assertions import caller
+from pytest_k8sha.core.assertions.blocks import must_enter
+from pytest_k8sha.core.errors import (
+    Inconclusive,
+    K8shaError,
+    NotEvaluated,
+    RequestError,
+    UsageError,
+    WaitFailed,
+    WaitTimeout,
+)
+from pytest_k8sha.core.model import Impact
+
+if TYPE_CHECKING:
+    from pytest_k8sha.api.backups import NamespaceBackup
+    from pytest_k8sha.api.chaos import Chaos
+    from pytest_k8sha.clusters.kube.resources import Resource
+    from pytest_k8sha.clusters.verbs.references import Reference
+    from pytest_k8sha.core.assertions.answers import ReachResult, YesOrNo
+    from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.experiments.faults.blocks.faults import WorkloadFaults
+    from pytest_k8sha.experiments.traffic.traffic import TrafficSpec
+    from pytest_k8sha.experiments.traffic.users import TrafficStats
+    from pytest_k8sha.experiments.writes.result import Writes
+
+__tracebackhide__ = True  # hide this module's frames in pytest tracebacks
+
+DATABASE_CHECKS = tuple(f"AVL-DBS-{number:03}" for number in (1, 6, 7, 5, 2, 3, 8, 9, 10, 11))
+"""The checks of `Cluster.check_databases`. Those without a fault come first."""
+
+_NOT_FOR_EVERY_DATABASE = ("AVL-DBS-006", "AVL-DBS-007")
+"""A database may have no read-only member, and no Service for only writes or only reads."""
 
 
 class Cluster(ConnectedCluster):
@@ -17,6 +66,756 @@ class Cluster(ConnectedCluster):
     returned. ``namespace`` defaults to the test's own namespace. `user` and `service_account` give other
     identities.
 
+    The methods that send traffic, inject faults and run checks first wait for the workloads that the test has applied.
+    A fault needs its own workload to be ready, and returns after it is undone and the workload is ready again. It needs
+    the impact ceiling *disrupt*, and raises `Inconclusive` if its effect was not measured.
+
     Everything is read on first use. With ``ephemeral`` the cluster and its objects are deleted after the run, so the
     journal holds only changes outside it.
     """
+
+    running_test: RunningTest | None = None
+    _active_fault = ""
+    _is_in_once = False
+
+    def _test(self) -> RunningTest:
+        if self.running_test is None:
+            raise no_test_error()
+        return self.running_test
+
+    # Measurements
+
+    def traffic(
+        self,
+        target: object,
+        path: str = "",
+        namespace: str = "",
+        *,
+        port: int | str = 0,
+        host: str = "",
+        ca: str | Path | None = None,
+        headers: Mapping[str, str] | None = None,
+        expect: str = "",
+        rate: float = 20.0,
+        timeout: float = 2.0,
+        standby: Self | None = None,
+        tunnel: bool = False,
+        protocol: str = "",
+        request: bytes = b"",
+        objective: str | None = None,
+    ) -> AbstractContextManager[TrafficStats]:
+        """Sends ``rate`` requests per second to a Service, a URL or a `pytest_k8sha.Target`, and yields their
+        results::
+
+            with cluster.traffic("service/shop", objective="downtime <= 2s"):
+                cluster.restart("deployment/shop")
+
+        The end of the block raises `AssertionError` if the ``objective`` is missed. Without one, a failed request
+        fails the test, unless the test reads the results. The test is inconclusive unless a fault or a change has
+        [reached the target](fault-injection.md#what-counts-as-a-fault).
+
+        The requests start before the block, and last until the pods that it replaced have terminated. After a
+        rollout, they also cover the first ten seconds of each new pod, and a crash of one fails the test. With
+        ``standby``, a request that this cluster does not answer goes to the same Service there.
+
+        ``protocol`` is ``http`` or ``grpc``; by default it is detected from the Service and its pods. gRPC calls the
+        health service, or the method that ``path`` names, such as ``/shop.Catalog/GetProduct``, with the serialized
+        message ``request``.
+
+        Raises `Inconclusive` if requests fail before the block, or were not sent continuously, if the objective can
+        be neither confirmed nor refuted, and if the standby never served.
+
+        Each request is a GET on a new connection, to the Service's load balancer or else to its node port. If the
+        Service has no node port, or would pin one client to some of its pods, a temporary copy of the Service tracks
+        its selector and port. With ``standby``, the first cluster has half of ``timeout`` to respond.
+
+        If this machine cannot reach the nodes, as with Docker Desktop, or with ``tunnel=True``, the requests are
+        tunnelled through the API server. The tunnel needs kube-proxy in iptables mode. Its errors count as failed
+        requests, also while the API server is down.
+
+        gRPC is detected if the port's ``appProtocol`` or name has the word ``grpc``, or if the pods have a gRPC probe
+        on that port. A port that also answers HTTP with 2xx gets HTTP, unless ``path`` is one of its gRPC methods. The
+        health check names the ``service`` of the pods' probe. ``request`` can have up to 16,000 bytes, and ``ca`` or
+        port 443 selects TLS. Calls are not retried.
+        """
+        from pytest_k8sha.experiments.traffic.traffic import TrafficSpec
+
+        spec = TrafficSpec(
+            target,
+            path,
+            namespace,
+            port,
+            host,
+            ca,
+            headers or {},
+            expect,
+            rate,
+            timeout,
+            standby,
+            tunnel,
+            protocol,
+            request,
+            objective,
+        )
+        return must_enter("cluster.traffic", self._traffic(self._test(), spec))
+
+    @contextmanager
+    def _traffic(self, test: RunningTest, spec: TrafficSpec) -> Iterator[TrafficStats]:
+        from pytest_k8sha.experiments.probes.availability import availability
+        from pytest_k8sha.experiments.traffic.traffic import Traffic
+
+        objective = test.with_marker_objective(spec.objective)
+        traffic = Traffic(self, replace(spec, objective=objective))
+        start_probe = partial(availability, journal=self.journal, samples=test.new_sample_file())
+
+        with traffic.running(start_probe, test.judge, partial(test.namespaces_on, self)) as users:
+            test.traffic.append(traffic)
+            try:
+                with test.measured_block(self):
+                    yield users
+            finally:
+                test.traffic.remove(traffic)
+
+    def writes(
+        self,
+        write: Callable[[Self, str, str], object] | Reference,
+        read: Callable[[Self], Mapping[Any, Any] | Iterable[Any]] | None = None,
+        *,
+        namespace: str = "",
+        standby: Self | None = None,
+        objective: str | None = None,
+        rate: float = 20.0,
+        timeout: float = 60.0,
+    ) -> Writes:
+        """Sends up to ``rate`` writes per second during the block, and fails the test if a fault loses one::
+
+            def write(cluster, key, value):
+                cluster.request("service/shop", f"PUT /entries/{key}", value)
+
+            def read(cluster):
+                return cluster.request("service/shop", "GET /entries").json()
+
+            with cluster.writes(write, read):
+                cluster.kill("deployment/shop")
+
+        A write is acknowledged when ``write`` returns, unless the result is False, a failed command or an HTTP error.
+        After a failed `execute`, it must return True. Several threads call it. Each call of ``read`` returns all keys
+        and values, as a mapping or as pairs. Instead of the functions, pass the workload or the custom resource of a
+        database in ``namespace``, such as ``statefulset/db``.
+
+        The writes are read back from ``standby`` before the fault is undone, or else from this cluster at the end of
+        the block. That cluster has ``timeout`` seconds to accept a new write while the fault lasts. An ``objective``
+        such as ``rpo <= 5s`` allows the loss of the latest writes. Without one, a pass needs
+        [evidence that the primary waits for the standby](failover.md#asynchronous-replication), for which a standby on
+        kind is frozen briefly before the fault.
+
+        Raises `AssertionError` if the objective is missed, and `Inconclusive` without an acknowledged write, a fault
+        or a successful read.
+        """
+        from pytest_k8sha.experiments.writes.arguments import WritesSpec, WriteStores
+        from pytest_k8sha.experiments.writes.result import Writes
+
+        test = self._test()
+        spec = WritesSpec(write, read, namespace, standby, timeout)
+        namespaces = partial(test.namespaces_with_fixtures, self)
+        stores = WriteStores(self, spec, namespaces, test.databases_in)
+        test.permit(self, "writes", Impact.EXERCISE)
+
+        return Writes(
+            stores.opened(),
+            test.judge,
+            objective=objective,
+            rate=rate,
+            timeout=timeout,
+            around_block=test.measured_block(self),
+        )
+
+    # Faults that are undone before the method returns
+
+    def kill(self, reference: Reference, namespace: str = "", *, container: str = "") -> str:
+        """Sends SIGKILL to a container of one pod of a workload, and returns the pod's name::
+
+            with cluster.traffic("service/shop") as users:
+                cluster.kill("deployment/shop")
+            assert users.downtime < 5
+
+        It takes the ready pod with the fewest restarts; write ``pod/NAME`` for a certain one. ``container`` defaults
+        to the first. As after a crash, the pod keeps its ``emptyDir``, which `pod_lost` destroys. If the provider
+        cannot kill a container, the pod is deleted without a grace period.
+        """
+        with self._faults("kill") as faults:
+            return faults.kill(self._ready_workload(reference, namespace), container)
+
+    def drain(
+        self, reference: Reference, namespace: str = "", *, timeout: float = READY_TIMEOUT
+    ) -> str:
+        """Drains the worker with most of the workload's pods, and returns its name.
+
+        For example::
+
+            node = cluster.drain("deployment/shop")
+        """
+        with self._faults("drain") as faults:
+            return faults.drain(self._ready_workload(reference, namespace), timeout)
+
+    def lose_node(self, reference: Reference, namespace: str = "", *, seconds: float = 10.0) -> str:
+        """Stops the worker with most of the workload's pods, and returns its name::
+
+            node = cluster.lose_node("deployment/shop", seconds=5)
+
+        The node stays down until ``seconds`` after the cluster has noticed it.
+        """
+        with self._faults("lose_node") as faults:
+            return faults.lose_nodes(self._ready_workload(reference, namespace), "node", seconds)
+
+    def lose_zone(self, reference: Reference, namespace: str = "", *, seconds: float = 10.0) -> str:
+        """Stops all nodes of a zone, as `lose_node` stops one.
+
+        For example::
+
+            cluster.lose_zone("deployment/shop", seconds=5)
+        """
+        with self._faults("lose_zone") as faults:
+            return faults.lose_nodes(self._ready_workload(reference, namespace), "zone", seconds)
+
+    def lose_cluster(self, *, seconds: float = 5.0) -> None:
+        """Freezes every process of a kind cluster for ``seconds``.
+
+        For example::
+
+            cluster = fleet["east"]
+            with cluster.traffic("service/shop", standby=fleet["west"]) as users:
+                cluster.lose_cluster(seconds=5)
+            assert users.answered_by["west"] > 0
+
+        To check the standby's data, use `cluster_lost`. When this call returns, the primary runs again, and may have
+        sent the writes that a real loss would have destroyed.
+        """
+        with self._faults("lose_cluster") as faults:
+            self.await_applied()
+            faults.lose_cluster(seconds)
+
+    def flood(
+        self,
+        reference: Reference,
+        namespace: str = "",
+        *,
+        cpu: str = "250m",
+        limit: str = "",
+        seconds: float = 10.0,
+    ) -> float:
+        """Runs a noisy neighbour on each node of a workload, and returns the lowest CPU usage among them::
+
+            with cluster.traffic("service/shop") as users:
+                cluster.flood("deployment/shop", limit="400m", seconds=2)
+            assert users.latency(0.99) < 0.5
+
+        Each is a pod in another namespace that requests ``cpu`` and uses all the CPU that it gets, up to ``limit``.
+        """
+        self.require_real_pods("flood")
+        resources = _cpu_resources(cpu, limit)
+        with self._faults("flood") as faults:
+            return faults.flood(self._ready_workload(reference, namespace), resources, seconds)
+
+    # Faults that last for a block
+
+    def pod_lost(self, reference: Reference, namespace: str = "") -> AbstractContextManager[str]:
+        """Stops one pod of a workload, or the given pod, keeps it down during the block, and yields its name::
+
+            with cluster.traffic("service/shop", objective="recovery <= 10s"):
+                with cluster.pod_lost("deployment/shop") as pod:
+                    print(pod, "is down")
+
+        Kubernetes neither restarts nor replaces it. On kind its containers get SIGKILL, and on other clusters the
+        kubelet stops them. On simulated nodes the pod is deleted.
+
+        To keep the pod down, its containers get an invalid image name, which admission policies must allow. After the
+        block it runs again with new containers. A pod with an ``emptyDir`` or another ephemeral volume is deleted
+        instead, so its replacement starts without that data.
+
+        At the end of the block, this and each other fault stays until running traffic has recovered, or has missed a
+        time limit of its objective. That wait ends after 30 s, unless the objective allows more. If the block raises,
+        the fault is undone at once. The test fails if the fault hits no pod of the workload. On a copy of a
+        cluster, an empty block also fails if it leaves the workload without a ready pod.
+        """
+        return self._fault_block(
+            "pod_lost", lambda faults: faults.pod_lost(self._ready_workload(reference, namespace))
+        )
+
+    def node_lost(self, reference: Reference, namespace: str = "") -> AbstractContextManager[str]:
+        """Stops the worker with most of the workload's pods during the block, and yields its name::
+
+            with cluster.node_lost("deployment/shop") as node:
+                print(node, "is down")
+
+        The block starts when the cluster has noticed the loss, which takes about 50 seconds. The node returns with
+        its disks, but the pods of the workload and of the test lose their ``emptyDir`` volumes, as in `pod_lost`.
+        """
+        return self._fault_block(
+            "node_lost",
+            lambda faults: faults.nodes_lost(self._ready_workload(reference, namespace), "node"),
+        )
+
+    def zone_lost(self, reference: Reference, namespace: str = "") -> AbstractContextManager[str]:
+        """Stops all nodes of a zone, as `node_lost` stops one, and yields the zone's name.
+
+        For example::
+
+            with cluster.zone_lost("deployment/shop") as zone:
+                print(zone, "is down")
+        """
+        return self._fault_block(
+            "zone_lost",
+            lambda faults: faults.nodes_lost(self._ready_workload(reference, namespace), "zone"),
+        )
+
+    def node_drained(
+        self, reference: Reference, namespace: str = "", *, timeout: float = READY_TIMEOUT
+    ) -> AbstractContextManager[str]:
+        """Drains the worker with most of the workload's pods, keeps it cordoned during the block, and yields its name::
+
+            with cluster.node_drained("deployment/shop"):
+                cluster.restart("deployment/shop")
+
+        The block starts when the evicted pods are gone, and their replacements are ready or cannot start.
+        """
+        return self._fault_block(
+            "node_drained",
+            lambda faults: faults.node_drained(self._ready_workload(reference, namespace), timeout),
+        )
+
+    def cluster_lost(self) -> AbstractContextManager[None]:
+        """Freezes every process of a kind cluster during the block::
+
+            with east.traffic("service/shop", standby=west, objective="recovery <= 10s"):
+                with east.cluster_lost():
+                    west.scale("deployment/shop", 3)
+
+        Inside the block, each call to this cluster fails at once. Read the standby's data there: afterwards the
+        primary runs again, and may send the writes that it had not yet replicated.
+        """
+
+        def inject(faults: WorkloadFaults) -> AbstractContextManager[None]:
+            self.await_applied()
+            return faults.cluster_lost()
+
+        return self._fault_block("cluster_lost", inject)
+
+    def cpu_flooded(
+        self, reference: Reference, namespace: str = "", *, cpu: str = "250m", limit: str = ""
+    ) -> AbstractContextManager[None]:
+        """Runs a noisy neighbour on each node of a workload during the block, and for at least ten seconds::
+
+            with cluster.traffic("service/shop", objective="p99 < 500ms"):
+                with cluster.cpu_flooded("deployment/shop", limit="400m"):
+                    pass
+
+        Each is a pod in another namespace that requests ``cpu`` and uses all the CPU that it gets, up to ``limit``.
+        """
+        self.require_real_pods("cpu_flooded")
+
+        def inject(faults: WorkloadFaults) -> AbstractContextManager[None]:
+            workload = self._ready_workload(reference, namespace)
+            return faults.cpu_flooded(workload, _cpu_resources(cpu, limit))
+
+        return self._fault_block("cpu_flooded", inject)
+
+    def _fault_block[T](
+        self, verb: str, inject: Callable[[WorkloadFaults], AbstractContextManager[T]]
+    ) -> AbstractContextManager[T]:
+        """Returns a block that starts when its fault is in effect. At its end, running traffic gets time to recover,
+        and running writes are read back. Then the fault is undone, which also happens if the block raises."""
+        injector = self._faults(verb, is_block_empty=caller.opens_empty_block())
+
+        @contextmanager
+        def block() -> Iterator[T]:
+            with injector as faults, inject(faults) as value:
+                yield value
+
+        return must_enter(f"cluster.{verb}", block())
+
+    @contextmanager
+    def _faults(self, verb: str, *, is_block_empty: bool = False) -> Iterator[WorkloadFaults]:
+        """Yields the injector of one fault. ``verb`` names the calling method in errors."""
+        from pytest_k8sha.experiments.faults.blocks.faults import WorkloadFaults
+
+        test = self._test()
+        test.permit(self, verb, Impact.DISRUPT)
+        if self._active_fault:
+            raise UsageError(
+                f"`{verb}` cannot start during `{self._active_fault}`: a cluster has one fault at a time",
+                remedy="put one fault after the other",
+            )
+
+        self._active_fault = verb
+        try:
+            with never_skipped(verb):
+                yield WorkloadFaults(self, test.traffic, is_block_empty)
+        finally:
+            self._active_fault = ""
+
+    def _ready_workload(self, reference: Reference, namespace: str) -> Object:
+        # The StatefulSet that the test has just applied may not have created this pod yet.
+        target = self._target(reference, namespace)
+        is_pod = resolve(self.client, target.kind).kind == "Pod"
+        pod = target.find() if is_pod else None
+        if is_pod and pod is None:
+            self.await_applied()
+
+        workload = self.wait(pod or target.get())  # a misspelt name is reported at once
+        self.await_applied()
+        return workload
+
+    @property
+    def chaos(self) -> Chaos:
+        """The fixture `chaos` for this cluster, in a test that uses `fleet`: ``west.chaos.run("pod-kill.yaml")``."""
+        test = self._test()
+        state = test.chaos_state()
+        if not state.is_requested:  # such a test has the cluster to itself already
+            test.permit(self, "chaos", Impact.DISRUPT)
+        return state.on(self, test.judge)
+
+    # Calls and connections
+
+    def break_calls(
+        self, fault: str, *further: str, namespace: str = ""
+    ) -> AbstractContextManager[None]:
+        """Breaks the calls from one workload to one Service or outside address during the block::
+
+            with cluster.traffic("service/shop") as users:
+                with cluster.break_calls("shop -> recommendations hang"):
+                    time.sleep(5)
+            assert users.failed == 0
+
+        The fault is ``refuse``, ``hang``, ``delay 2s`` or ``status 503``. It can also select single calls: with
+        ``orders -> payments POST /charges call 1 drop-response``, the server handles the first such request, and its
+        response is lost. Raises `Inconclusive` if a fault affected no call.
+
+        Each fault counts calls from its own start, and each pod of the caller counts its own. If several faults select
+        one call, ``call N`` takes precedence over ``from call N``, and that over an operation alone.
+
+        - Either kind of status works with HTTP/1.1, HTTP/2 and gRPC: an HTTP client gets 404 for ``NOT_FOUND``, and a
+          gRPC client gets ``UNAVAILABLE`` for 503.
+        - With HTTP/2, a fault on selected calls and ``drop-response`` affect only the stream of the call. In place of a
+          reset, a gRPC client gets ``UNAVAILABLE``, which it retries only if its retry policy says so.
+        - With plain TCP, ``drop-response`` drops the next reply on the connection, which may be that to a database
+          login. With TLS it has no effect. A connection after an HTTP ``Upgrade``, such as a WebSocket, counts as plain
+          TCP.
+        - A dropped response that has not ended 5 s after its headers, such as a subscription, is cut off.
+        - An outside host is matched by the addresses that the cluster's DNS first returns for it.
+        - A new pod gets the fault within about a second.
+
+        ``refuse``, ``hang`` and ``delay`` on all calls to a target also affect the connections that are already open.
+        Every other fault closes those, and so does the end of the proxy. Each time, a client that does not watch its
+        idle connections gets one error.
+
+        The proxy accepts a connection before the server does. A server that is down then resets it instead of refusing
+        it, and a missing connect timeout is not found.
+        """
+        from pytest_k8sha.api import calls
+
+        block = calls.broken(self._test(), self, (fault, *further), namespace)
+        return must_enter("cluster.break_calls", block)
+
+    def observe_calls(self, namespace: str = "") -> AbstractContextManager[set[str]]:
+        """Records the TCP connections of the test's workloads, and adds them to the dependency map::
+
+            with cluster.observe_calls() as calls, cluster.forward("service/api") as url:
+                urllib.request.urlopen(url)
+            assert "api -> db" in calls
+
+        After the block, ``calls`` has an entry for each dependency.
+
+        An outside address is named by its HTTP ``Host`` header, its TLS server name, or an ExternalName Service, and
+        otherwise by its IP address. Before the proxy reports a path, it replaces each segment that is not made of plain
+        words with ``*``. An id that looks like a word, as in ``/users/ann``, is kept.
+        """
+        from pytest_k8sha.api import calls
+
+        return must_enter("cluster.observe_calls", calls.observed(self._test(), self, namespace))
+
+    def can_reach(
+        self,
+        source: Reference,
+        target: Reference,
+        namespace: str = "",
+        *,
+        source_namespace: str = "",
+        port: int | str = 0,
+        timeout: float = READY_TIMEOUT,
+    ) -> ReachResult:
+        """Opens TCP connections from inside a workload's pod to a Service, a workload or a pod::
+
+            assert cluster.can_reach("deployment/api", "service/db")
+            assert not cluster.can_reach("deployment/shop", "service/db")
+
+        The result is true if every port of the target accepts them, and false if none does. ``port`` selects one
+        port, by number or name. Both ends are in ``namespace``, unless ``source_namespace`` is given. Each has
+        ``timeout`` seconds to become ready.
+
+        The connections come from an ephemeral container, so the image needs no shell. Raises `Inconclusive` if only
+        some ports are open, if the target answers nobody, or if the source cannot send.
+        """
+        return self._probe_reach(
+            source,
+            target,
+            namespace,
+            source_namespace=source_namespace or namespace,
+            port=port,
+            timeout=timeout,
+        )
+
+    def _probe_reach(
+        self,
+        source: Any,
+        target: Reference,
+        namespace: str,
+        *,
+        source_namespace: str = "",
+        port: int | str,
+        timeout: float,
+    ) -> ReachResult:
+        from pytest_k8sha.experiments.connections.reach.trial import ReachSpec, can_reach
+
+        test = self._test()
+        self.require_real_pods("can_reach")
+        spec = ReachSpec(source, target, namespace, port, timeout, source_namespace)
+        try:
+            result = can_reach(self, spec)
+        except (NotEvaluated, RequestError, WaitFailed, WaitTimeout) as error:
+            # For NotEvaluated, pytest would skip the test, and CI would stay green.
+            raise Inconclusive(f"the connection could not be tested: {error}") from None
+        except K8shaError as error:
+            raise error.with_traceback(None) from None
+
+        test.results.append(result)
+        return result
+
+    def address(self, reference: Reference, port: int | str = 0, namespace: str = "") -> str:
+        """Returns ``HOST:PORT``, at which the pods of another cluster reach a Service::
+
+            cluster.apply("shop.yaml")
+            fleet["west"].apply("client.yaml", shop=cluster.address("service/shop"))
+
+        That is its load balancer, or else its node port. On a kind cluster, a Service that has neither gets a
+        NodePort Service beside it, until the calling test or fixture ends. ``port`` defaults to the first TCP port.
+        It does not wait for the Service's pods.
+
+        On an existing cluster, you must expose the Service yourself.
+        """
+        from pytest_k8sha.experiments.traffic.service_address import ServiceAddress
+
+        self.require_real_pods("address")
+        test = self._test()
+        service = self.get(reference, namespace)
+        # The test reads through this address with its own client, which the guard does not see.
+        self.guard.unread.pop(service["metadata"]["namespace"], None)
+
+        scope = test.scope
+        address = ServiceAddress(self, service, port)
+        key = (id(scope), service["metadata"]["uid"], address.entry["port"])
+        if key not in test.addresses:
+            stack = ExitStack()
+            stack.enter_context(address.exposed())
+            test.addresses[key] = address
+            stack.callback(test.addresses.pop, key, None)
+            scope.addfinalizer(stack.close)
+        return test.addresses[key].text
+
+    # Backups
+
+    def backup(
+        self, namespace: str = "", *, method: str = "", timeout: float = 300.0
+    ) -> NamespaceBackup:
+        """Backs up the objects of a namespace, and the data of its volumes::
+
+            backup = fleet["east"].backup()
+            fleet["west"].restore(backup)
+
+        It uses the cluster's Velero if it has one, and otherwise a built-in copy, which reads the volumes of kind
+        clusters. ``method`` forces ``"velero"`` or ``"copy"``. It first waits for the workloads that the test has
+        applied. The test fails if it does not restore the backup. Afterwards the backup is deleted, unless its
+        restore has failed, or it may be the only copy of a namespace that the run did not create.
+
+        Raises `AssertionError` if the backup fails or lacks the data of a claim, and `Inconclusive` if the
+        namespace is empty.
+        """
+        from pytest_k8sha.api.backups import ClusterBackups
+
+        return ClusterBackups(self._test(), self).backup(namespace, method, timeout)
+
+    def restore(
+        self,
+        backup: NamespaceBackup,
+        namespace: str = "",
+        *,
+        timeout: float = 300.0,
+        isolated: bool = True,
+        allow_kinds: Sequence[str] = (),
+    ) -> str:
+        """Restores a backup of any cluster, waits until its workloads are ready, and returns the namespace::
+
+            backup = cluster.backup()
+            cluster.delete_namespace(cluster.namespace)
+            cluster.restore(backup)
+
+        ``namespace`` defaults to that of the backup, and is created if it does not exist. The volumes have their
+        data before the application starts.
+
+        The copy of a namespace that the run did not create gets only the kinds that are known to have no effect
+        outside it, and those in ``allow_kinds``, such as ``["Job", "Cluster.postgresql.cnpg.io"]``. Its pods can
+        connect only to each other and to DNS, unless ``isolated`` is false.
+
+        Raises `UsageError` if an object of the backup still exists there, and `AssertionError` if an object, a
+        claim, a workload or a Service does not come back. Raises `Inconclusive` if the pods cannot be isolated.
+        The test is also inconclusive if all claims were empty, or if it does not check the restored data.
+        """
+        from pytest_k8sha.api.backups import ClusterBackups
+
+        kinds = [allow_kinds] if isinstance(allow_kinds, str) else allow_kinds
+        backups = ClusterBackups(self._test(), self)
+        return backups.restore(backup, namespace, timeout, isolated=isolated, allow_kinds=kinds)
+
+    def fill(
+        self,
+        reference: Reference,
+        path: str,
+        namespace: str = "",
+        *,
+        container: str = "",
+        size: str | int = "1Mi",
+    ) -> str:
+        """Adds a file of random bytes to a directory of a pod, and returns the directory's `checksum`::
+
+            written = cluster.fill("pod/db-0", "/data")
+            cluster.restart("statefulset/db")
+            assert cluster.checksum("pod/db-0", "/data") == written
+
+        ``container`` defaults to the one that mounts the directory. On kind, its image needs no shell.
+        """
+        from pytest_k8sha.experiments.backups.volumes.pod_directory import PodDirectory
+
+        self.require_real_pods("fill")
+        pod = self._running_pod(self._target(reference, namespace))
+        directory = PodDirectory(self, pod, path, container)
+        directory.fill(size)
+        return directory.checksum()
+
+    def checksum(
+        self, reference: Reference, path: str, namespace: str = "", *, container: str = ""
+    ) -> str:
+        """Returns one SHA-256 of the names and contents of the files below a directory of a pod::
+
+            assert cluster.checksum("pod/db-0", "/data") == cluster.checksum("pod/db-1", "/data")
+
+        Raises `AssertionError` if there is no file, because two empty volumes would be equal.
+        """
+        from pytest_k8sha.experiments.backups.volumes.pod_directory import PodDirectory
+
+        self.require_real_pods("checksum")
+        pod = self._running_pod(self._target(reference, namespace))
+        with PodRead(self.guard, pod["metadata"]["namespace"]):
+            return PodDirectory(self, pod, path, container).checksum()
+
+    # Checks
+
+    def check(self, check_id: str, *further_ids: str, namespace: str = "") -> None:
+        """Runs checks of the suites. Workload checks evaluate the namespaces of this test::
+
+            cluster.apply("shop.yaml")
+            cluster.check("AVL-PDB-001")
+
+        Raises `AssertionError` with the findings, and `Inconclusive` for any other verdict than *passed*.
+
+        Tenancy, control-plane and backup checks evaluate the same subjects as in their suite.
+        """
+        self._test().run_checks(self, (check_id, *further_ids), namespace)
+
+    def check_databases(self, namespace: str = "", *, without: Collection[str] = ()) -> None:
+        """Runs every database check, with its experiment, on the databases of a namespace::
+
+            cluster.check_databases("shop", without=["AVL-DBS-011"])
+
+        By default it takes the databases of this test. ``without`` names the checks to leave out. Raises the errors
+        of `check`.
+        """
+        unknown = sorted(set(without) - set(DATABASE_CHECKS))
+        if unknown:
+            raise UsageError(
+                "`without` names no database check",
+                value=", ".join(unknown),
+                allowed=DATABASE_CHECKS,
+            )
+
+        ids = tuple(check_id for check_id in DATABASE_CHECKS if check_id not in without)
+        if not ids:
+            raise UsageError("`without` leaves no check to run", value=", ".join(without))
+
+        self._test().run_checks(self, ids, namespace, _NOT_FOR_EVERY_DATABASE)
+
+    # Set-up, and what the operations of kubectl tell the test
+
+    def once[T](self, name: str, setup: Callable[[], T]) -> T:
+        """Calls ``setup`` once per run on this cluster, and returns its result in every xdist worker::
+
+            def install():
+                cluster.apply("shop.yaml")
+                return cluster.namespace
+
+            shop_namespace = cluster.once("shop", install)
+
+        The result is passed as JSON. Inside ``setup``, the default namespace lasts until the run ends, and has the
+        same name on all clusters. If ``setup`` failed, later calls raise `Inconclusive`.
+        """
+        from pytest_k8sha.api.shared_setup import run_once
+
+        return run_once(self, name, partial(self._set_up, setup))
+
+    def _set_up[T](self, setup: Callable[[], T]) -> T:
+        """Calls the function of `once`. What it applies to a tenant's namespace is not undone after the test."""
+        was_in_once = self._is_in_once
+        self._is_in_once = True
+        try:
+            return setup()
+        finally:
+            self._is_in_once = was_in_once
+
+    def await_applied(self) -> str:
+        # A workload that is not ready is no error, since a test may apply a broken one on purpose.
+        test = self.running_test
+        return test.await_applied(self) if test and test.is_running else ""
+
+    def await_before_forward(self, timeout: float) -> None:
+        test = self.running_test
+        if test is None:
+            return
+
+        deadline = clock.Deadline(timeout)
+        test.await_backends(self, timeout)
+
+        # The application may call the other clusters whose addresses the test has asked for.
+        for address in list(test.addresses.values()):  # a copy, because another thread may add one
+            if address.cluster is not self:
+                test.await_backends(address.cluster, deadline.left)
+                address.await_routing()
+
+    def note_namespace(self, namespace: str) -> None:
+        if self.running_test:
+            self.running_test.note_namespace(self, namespace)
+
+    def note_forward(self, pod: Object) -> None:
+        if self.running_test:
+            self.running_test.note_forward(self, pod)
+
+    def _note_result(self, result: YesOrNo) -> None:
+        if self.running_test:
+            self.running_test.results.append(result)
+
+    def _before_apply(self, resource: Resource, name: str, namespace: str) -> None:
+        if self.running_test and not self._is_in_once:
+            self.running_test.before_apply(self, resource, name, namespace)
+
+
+def _cpu_resources(request: str, limit: str) -> Object:
+    """Returns the resources of a container. An empty ``limit`` means none."""
+    return {"requests": {"cpu": request}, "limits": {"cpu": limit} if limit else {}}

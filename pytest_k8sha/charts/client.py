@@ -84,8 +84,7 @@ class Helm:
 
         name = name or sources.release_name(resolved)
         namespace = namespace or self._cluster.namespace
-        if self._cluster.note_namespace:
-            self._cluster.note_namespace(namespace)
+        self._cluster.note_namespace(namespace)
 
         runner = ReleaseRunner(self._cluster, name, namespace, timeout, mask)
         release = Release(self._context, runner)

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import base64
 import sys
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Self, cast
+
+from filelock import FileLock
 
 from pytest_k8sha.clusters.capabilities import Capabilities, probe
 from pytest_k8sha.clusters.faults import journalled
@@ -17,25 +19,20 @@ from pytest_k8sha.clusters.kube import foreign_requests, kubeconfig
 from pytest_k8sha.clusters.kube.client import Client
 from pytest_k8sha.clusters.kube.listing.list_cache import Snapshot
 from pytest_k8sha.clusters.kube.transport.retries import Retries
-from pytest_k8sha.clusters.methods.backup_verbs import BackupVerbs
-from pytest_k8sha.clusters.methods.chaos_verbs import ChaosVerbs
-from pytest_k8sha.clusters.methods.fault_blocks import FaultBlocks
-from pytest_k8sha.clusters.methods.reach_verbs import ReachVerbs
-from pytest_k8sha.clusters.methods.resilience_verbs import ResilienceVerbs
-from pytest_k8sha.clusters.methods.service_verbs import ServiceVerbs
-from pytest_k8sha.clusters.methods.setup_verbs import SetupVerbs
-from pytest_k8sha.clusters.methods.write_verbs import WriteVerbs
+from pytest_k8sha.clusters.providers.base import SupportsConnect
 from pytest_k8sha.clusters.usage.source import TWIN_FILE, UsageSource
 from pytest_k8sha.clusters.verbs.apply_arguments import require_names
 from pytest_k8sha.clusters.verbs.images import replaced
 from pytest_k8sha.clusters.verbs.node_images import NodeImages
 from pytest_k8sha.clusters.verbs.sources import Source, read
+from pytest_k8sha.clusters.verbs.verbs import Verbs
 from pytest_k8sha.clusters.verbs.wait_verb import defines_served_kind
 from pytest_k8sha.core.assertions.caller import is_internal
 from pytest_k8sha.core.durations import HOUR
 from pytest_k8sha.core.errors import (
     ApiError,
     EnvironmentFailure,
+    ImpactRefused,
     KindNotServed,
     NotEvaluated,
     UsageError,
@@ -62,21 +59,15 @@ __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 
 TOKEN_SPEC = {"expirationSeconds": HOUR}
 
+SETUP_DEADLINE = 1800.0
+"""Seconds to wait for a set-up that another worker runs."""
+
 NAMESPACE_DEADLINE = 120.0
 """Seconds to wait for a namespace to be deleted. Its controller retries only after half of the pods' grace period, so a
 namespace whose pods take their full 30 s is gone after 32 s at the earliest."""
 
 
-class ConnectedCluster(
-    ChaosVerbs,
-    FaultBlocks,
-    BackupVerbs,
-    WriteVerbs,
-    ResilienceVerbs,
-    ReachVerbs,
-    SetupVerbs,
-    ServiceVerbs,
-):
+class ConnectedCluster(Verbs):
     """One cluster with its client, its guard and the operations of kubectl. The engines work with it, and
     `pytest_k8sha.Cluster` adds the methods that call the engines.
 
@@ -102,8 +93,6 @@ class ConnectedCluster(
         self.journal = journal
         self._private = private
         self._has_signer = True
-        self._before_apply: Callable[[Resource, str, str], None] | None = None
-        """Gets the kind, name and namespace of each object that is applied outside of `once`."""
         self.retries = Retries()
         self.ceiling = state.ceiling if ceiling is None else ceiling
         self.metadata_service = metadata_service or (NOWHERE if state.made else METADATA_SERVICE)
@@ -487,11 +476,10 @@ class ConnectedCluster(
             target = self._current_resource(manifest["apiVersion"], manifest["kind"])
             explicit = manifest["metadata"].get("namespace") or namespace
             object_namespace = self._default_namespace(explicit) if target.kind.namespaced else ""
-            if self._before_apply and not self._is_in_once:
-                self._before_apply(target, manifest["metadata"].get("name", ""), object_namespace)
+            self._before_apply(target, manifest["metadata"].get("name", ""), object_namespace)
 
             applied.append(target.apply(manifest, object_namespace))
-            if object_namespace and self.note_namespace:
+            if object_namespace and self.test_namespace:
                 self.note_namespace(object_namespace)
                 self.applied_objects.add(applied[-1])
 
@@ -632,6 +620,60 @@ class ConnectedCluster(
 
         finalizers = namespace_object.get("spec", {}).get("finalizers")
         return f"finalizers {finalizers}"
+
+    def certificate(self, secret: str, host: str, *further_hosts: str, namespace: str = "") -> Path:
+        """Applies a TLS Secret for these host names, and returns the file of the run's own CA, which signed it.
+
+        For example::
+
+            ca = cluster.certificate("shop-tls", "shop.test")
+            trusting = ssl.create_default_context(cafile=ca)
+        """
+        from pytest_k8sha.clusters.providers.local import certs
+
+        with FileLock(self.private / "test-ca.lock", timeout=SETUP_DEADLINE):
+            if not (self.private / "test-ca.crt").exists():
+                certs.write(self.private, "test-ca", certs.Authority.create("pytest-k8sha").pair)
+
+        pair = certs.Authority.load(self.private, "test-ca").issue(
+            host[:64], hosts=(host, *further_hosts)
+        )
+        body = {
+            "apiVersion": "v1",
+            "kind": "Secret",
+            "metadata": {"name": secret},
+            "type": "kubernetes.io/tls",
+        }
+        body["stringData"] = {"tls.crt": pair.cert, "tls.key": pair.key}
+        self.client.resource("v1", "Secret").apply(body, namespace or self.namespace)
+        return self.private / "test-ca.crt"
+
+    def connect(self, other: Self) -> None:
+        """Lets the pods of two kind clusters reach each other by their addresses, until a node restarts.
+
+        For example::
+
+            cluster = fleet["east"]
+            cluster.connect(fleet["west"])
+        """
+        supported = isinstance(self.provider, SupportsConnect)
+        for cluster in (self, other):
+            if (
+                not supported
+                or cluster.state.provider != self.state.provider
+                or not cluster.state.made
+            ):
+                raise UsageError(
+                    "only kind clusters that k8sha created can be connected", value=cluster.name
+                )
+
+            if cluster.ceiling < Impact.EXERCISE:
+                raise ImpactRefused(
+                    f"`connect` has the impact exercise, above the ceiling of {cluster.name}"
+                )
+
+        first, second = (cluster.client.resource("v1", "Node").list() for cluster in (self, other))
+        cast("SupportsConnect", self.provider).connect(self.state, first, second)
 
     def _request_certificate(self, user: str, groups: tuple[str, ...]) -> tuple[str, str]:
         """Returns a certificate and its key, from a CertificateSigningRequest that the administrator approves."""

@@ -14,6 +14,7 @@ import pytest
 
 if TYPE_CHECKING:
     from pytest_k8sha import Helm
+    from pytest_k8sha.api.chaos import Chaos
     from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.api.fleet import Fleet
     from pytest_k8sha.core.model import Run
@@ -26,7 +27,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.models.fleet.overview import Overview
     from pytest_k8sha.models.tenants.guests.model import Guest
     from pytest_k8sha.models.tenants.tenant import Tenant
-    from pytest_k8sha.plugin.fixture_support.chaos_fixture import Chaos
     from pytest_k8sha.plugin.fixture_support.fixture_helpers import Applier, Diagnostics
     from pytest_k8sha.plugin.options import Options
     from pytest_k8sha.plugin.session import Session
@@ -195,7 +195,7 @@ def namespace(_k8sha: Session, cluster: Cluster, request: pytest.FixtureRequest)
             assert not cluster.resource("v1", "Pod").list(namespace)
     """
     from pytest_k8sha.plugin.fixture_support.fixture_helpers import fresh_namespace
-    from pytest_k8sha.plugin.fixture_support.test_namespaces import KEY
+    from pytest_k8sha.plugin.fixture_support.running_test import KEY
 
     name = request.config.stash[KEY].name_for(request.node)
     yield from fresh_namespace(_k8sha, cluster, request.node, name)
@@ -449,11 +449,9 @@ def chaos(_k8sha: Session, cluster: Cluster, judge: Judge, request: pytest.Fixtu
             with availability(pytest_k8sha.apiread(cluster), rate=10, objective="downtime <= 30s"):
                 chaos.run("restart-scheduler.yaml")
     """
-    from pytest_k8sha.plugin.fixture_support.chaos_fixture import chaos_of
+    from pytest_k8sha.plugin.fixture_support.chaos_arguments import state_of
 
-    return chaos_of(
-        request.node, cluster, judge, _k8sha.faults, compare=_k8sha.options.chaos_control
-    )
+    return state_of(_k8sha, request.node).on(cluster, judge)
 
 
 @pytest.fixture(scope="session")

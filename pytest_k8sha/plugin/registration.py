@@ -12,10 +12,9 @@ from pytest_k8sha.core.runtime.pytest_command import RESULTS_PLUGIN, TERMINAL_PL
 from pytest_k8sha.plugin.collection.selection import Selection
 from pytest_k8sha.plugin.collection.suite_files import FileOrder
 from pytest_k8sha.plugin.collection.twin_checks import TwinChecks
-from pytest_k8sha.plugin.fixture_support import test_namespaces
+from pytest_k8sha.plugin.fixture_support import running_test
 from pytest_k8sha.plugin.fixture_support.chaos_marker import ChaosMarker
 from pytest_k8sha.plugin.fixture_support.questions import Questions
-from pytest_k8sha.plugin.fixture_support.tenant_cleanup import TenantCleanup
 from pytest_k8sha.plugin.interruptions import Signals, WarningsAsErrors
 from pytest_k8sha.plugin.output import junit
 from pytest_k8sha.plugin.output.message_masks import MessageMasks
@@ -26,7 +25,6 @@ from pytest_k8sha.plugin.searches.invariants import InvariantCheck
 from pytest_k8sha.plugin.verdicts import Verdicts
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.plugin.recording.results import Results
     from pytest_k8sha.plugin.session import Session
 
@@ -43,8 +41,7 @@ def register(session: Session) -> None:
     manager.register(TwinChecks(session), "k8sha-twin-checks")
     manager.register(FaultSearch(session), "k8sha-fault-search")
     manager.register(InvariantCheck(), "k8sha-invariants")
-    manager.register(ChaosMarker(session), "k8sha-chaos-marker")
-    _connect_clusters_to_tests(session)
+    _follow_tests(session)
     session.config.hook.pytest_k8sha_activate(session=session)
 
     if session.role == "worker":
@@ -75,24 +72,17 @@ def register(session: Session) -> None:
         html.register(results)
 
 
-def _connect_clusters_to_tests(session: Session) -> None:
+def _follow_tests(session: Session) -> None:
     """Registers the hooks through which the methods of each cluster know the running test."""
-    namespaces = test_namespaces.TestNamespaces(session)
-    questions = Questions()
-    cleanup = TenantCleanup(session, namespaces.current_request)
-
-    def attach(cluster: Cluster) -> None:
-        namespaces.attach(cluster)
-        questions.attach(cluster)
-        cleanup.attach(cluster)
-
-    session.config.stash[test_namespaces.KEY] = namespaces
-    session.attach = attach
+    test = running_test.PytestTest(session)
+    session.config.stash[running_test.KEY] = test
+    session.attach = test.attach
 
     manager = session.config.pluginmanager
-    manager.register(namespaces, "k8sha-namespaces")
-    manager.register(questions, "k8sha-questions")
-    manager.register(cleanup, "k8sha-tenant-cleanup")
+    manager.register(ChaosMarker(session, test), "k8sha-chaos-marker")
+    manager.register(test, "k8sha-running-test")
+    manager.register(Questions(test.results), "k8sha-questions")
+    manager.register(test.tenant_cleanup, "k8sha-tenant-cleanup")
 
 
 class End:

@@ -23,6 +23,7 @@ from pytest_k8sha.plugin.options import Options, names_clusters
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.api.fleet import Fleet
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.providers.registry import Registry
     from pytest_k8sha.core.safety.redact import Redactor
     from pytest_k8sha.core.safety.secret_values import OutputMask
@@ -354,7 +355,7 @@ class Session:
         except Inconclusive as error:  # it failed to start
             return str(error)
 
-    def restore_plan(self, cluster: Cluster) -> Plan:
+    def restore_plan(self, cluster: ConnectedCluster) -> Plan:
         """Returns a cluster's restore plan: from the fleet file, else from the option, else an empty plan."""
         from pytest_k8sha.experiments.backups.plan import Plan, load
 

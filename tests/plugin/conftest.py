@@ -20,10 +20,11 @@ if TYPE_CHECKING:
 for _name in (
     "kubernetes.client",
     "kubernetes.config",
+    "pytest_k8sha.api.backups",
+    "pytest_k8sha.api.chaos",
     "pytest_k8sha.clusters.kube.client",
     "pytest_k8sha.clusters.providers.registry",
     "pytest_k8sha.plugin.collection.parametrise",
-    "pytest_k8sha.plugin.fixture_support.chaos_fixture",
     "pytest_k8sha.plugin.fixture_support.fixture_helpers",
     "pytest_k8sha.plugin.output.html",
     "pytest_k8sha.plugin.parallel.xdist",

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 from pytest_k8sha.clusters.kube import simulated_nodes
 from pytest_k8sha.clusters.verbs.applied import AppliedObjects
@@ -17,12 +17,21 @@ from pytest_k8sha.core.model import Impact
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
+    from pytest_k8sha.clusters.kube.resources import Resource
     from pytest_k8sha.clusters.verbs.node_images import NodeImages
     from pytest_k8sha.clusters.verbs.references import Reference
+    from pytest_k8sha.core.assertions.answers import ReachResult, YesOrNo
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.safety.guard import Guard
 
 __tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
+
+
+def no_test_error() -> UsageError:
+    """Returns the error for a method that needs a test, on a cluster that no fixture has provided."""
+    return UsageError(
+        "no test is running", remedy="take the cluster from the fixture `cluster` or `fleet`"
+    )
 
 
 class _Capabilities(Protocol):
@@ -38,16 +47,10 @@ class VerbsBase:
     guard: Guard
     test_namespace: Callable[[], str] | None = None
     """Returns the namespace of the running test, which is created on first use."""
-    note_namespace: Callable[[str], None] | None = None
-    """Called with each namespace of the run that a verb uses, and any other that objects are applied to."""
     fixture_namespaces: Sequence[str] = ()
     """The namespaces of the active fixtures that outlive a test."""
     deleted_in_teardown: Collection[tuple[str, str, str]] = ()
     """The kind, namespace and name of the objects that were deleted before the fixtures' own cleanup."""
-    note_forward: Callable[[Object], None] = staticmethod(lambda _: None)
-    """Called with each pod that a port is forwarded to, also from other threads."""
-    await_before_forward: Callable[[float], None] = staticmethod(lambda _: None)
-    """Waits up to the given seconds for the workloads that the running test and its fixtures have applied."""
 
     if TYPE_CHECKING:
 
@@ -76,6 +79,40 @@ class VerbsBase:
                 "no test is running, so there is no default namespace", remedy="give namespace=…"
             )
         return self.test_namespace()
+
+    # `pytest_k8sha.Cluster` overrides the next methods for the running test. Without one, there is nothing to do.
+
+    def await_applied(self) -> str:
+        """Waits for the workloads that the running test has applied, and describes those that did not become ready."""
+        return ""
+
+    def await_before_forward(self, timeout: float) -> None:
+        """Waits up to the given seconds for the workloads that the running test and its fixtures have applied."""
+
+    def note_namespace(self, namespace: str) -> None:
+        """Called with each namespace of the run that a verb uses, and any other that objects are applied to."""
+
+    def note_forward(self, pod: Object) -> None:
+        """Called with each pod that a port is forwarded to, also from other threads."""
+
+    def _note_result(self, result: YesOrNo) -> None:
+        """Called with each result of `Persona.may`."""
+
+    def _before_apply(self, resource: Resource, name: str, namespace: str) -> None:
+        """Called before each object is applied."""
+
+    def _probe_reach(
+        self,
+        source: Any,
+        target: Reference,
+        namespace: str,
+        *,
+        port: int | str,
+        timeout: float,
+    ) -> ReachResult:
+        """Opens connections from ``source``, which is a tenant or a reference to a workload."""
+        del source, target, namespace, port, timeout
+        raise no_test_error()
 
     @cached_property
     def applied_objects(self) -> AppliedObjects:
@@ -106,7 +143,7 @@ class VerbsBase:
         # `owns` may send a request, so ask it only about namespaces that any worker of the run may have created.
         where = target.namespace
         may_be_ours = where in self.guard.namespaces or where.startswith("k8sha-")
-        if self.note_namespace and may_be_ours and self.guard.owns(where):
+        if self.test_namespace and may_be_ours and self.guard.owns(where):
             self.note_namespace(where)
         return target
 

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import math
 import shlex
 import sys
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -14,12 +15,20 @@ from pytest_k8sha.clusters.kube.streaming.execute import ExecResult, execute
 from pytest_k8sha.clusters.kube.streaming.forward import Forward
 from pytest_k8sha.clusters.verbs import command as kubectl
 from pytest_k8sha.clusters.verbs import conditions, container_logs
+from pytest_k8sha.clusters.verbs.http_exchange import HttpExchange
+from pytest_k8sha.clusters.verbs.http_messages import (
+    PodRequest,
+    RequestFailed,
+    Response,
+    describe_body,
+    expected_statuses,
+)
 from pytest_k8sha.clusters.verbs.http_proxy import HttpProxy
 from pytest_k8sha.clusters.verbs.pods import own_pods, pods_of
 from pytest_k8sha.clusters.verbs.port_forward import HOST, PortForward
 from pytest_k8sha.clusters.verbs.ports import endpoint, is_running
 from pytest_k8sha.clusters.verbs.restartable import require_restartable
-from pytest_k8sha.clusters.verbs.restored_reads import PodRead
+from pytest_k8sha.clusters.verbs.restored_reads import PodRead, is_health_check
 from pytest_k8sha.clusters.verbs.timeouts import READY_TIMEOUT
 from pytest_k8sha.clusters.verbs.unready import last_seen
 from pytest_k8sha.clusters.verbs.wait_verb import WaitVerb
@@ -301,6 +310,57 @@ class Verbs(WaitVerb):
             self.await_before_forward(deadline.left)
         listen = partial(HttpProxy, partial(self._connector, target))
         return must_enter("cluster.proxy", _forwarded(listen, "http"))
+
+    def request(
+        self,
+        reference: Reference,
+        request: str,
+        body: Any = None,
+        namespace: str = "",
+        *,
+        port: int | str = 0,
+        headers: Mapping[str, str] | None = None,
+        status: int | Collection[int] | None = None,
+        timeout: float = 5.0,
+        wait_ready: bool = True,
+    ) -> Response:
+        """Sends one HTTP request to a Service, a workload or a pod, and returns the response::
+
+            cluster.request("service/shop", "PUT /cart/1", {"count": 2})
+            assert cluster.request("service/shop", "GET /cart/1").json() == {"count": 2}
+            cluster.request("service/shop", "GET /cart/2", status=404)
+
+        A ``body`` of text or bytes is sent as it is, and any other as JSON. ``port`` defaults to the first port.
+        The request is never repeated, and no redirect is followed. It reaches one pod by port forwarding, so
+        NetworkPolicies do not apply. A Service needs a ready pod.
+
+        It first waits for the workloads that the test has applied, unless ``wait_ready`` is false. Raises
+        `RequestFailed` if there is then no response within ``timeout`` seconds, or if its status is not in
+        ``status``, by default 2xx.
+        """
+        parsed = PodRequest.parse(request, body, headers or {})
+        expected = expected_statuses(status)
+        if not 0 < timeout < math.inf:
+            raise UsageError("the timeout must be a positive number of seconds", value=timeout)
+
+        self.require_real_pods("request")
+        target = self._target(reference, namespace)
+        if wait_ready:
+            self.await_before_forward(READY_TIMEOUT)
+
+        exchange = HttpExchange(target, port, parsed, self.name)
+        try:
+            with PodRead(self.guard, target.namespace) as read:
+                response = exchange.run(timeout)
+                read.shows_data = not (exchange.pod and is_health_check(parsed.path, exchange.pod))
+        finally:
+            if exchange.pod:
+                self.note_forward(exchange.pod)
+
+        if response.status not in expected:
+            problem = f"{exchange} returned {response.status} instead of {status or '2xx'}"
+            raise RequestFailed(f"{problem}: {describe_body(response)}", response=response)
+        return response
 
     def _connector(self, target: ObjectName, port: int | str) -> Callable[[], Forward]:
         """Returns a function that opens a port-forward to the pod that currently serves the

@@ -26,13 +26,12 @@ from pytest_k8sha.experiments.probes.target import Target
 from pytest_k8sha.experiments.traffic import grpc_detection
 from pytest_k8sha.experiments.traffic.service_route import ServiceRoute, await_termination
 from pytest_k8sha.experiments.traffic.traffic_result import TrafficResult
-from pytest_k8sha.experiments.traffic.users import MeasuredUsers
+from pytest_k8sha.experiments.traffic.users import TrafficStats
 from pytest_k8sha.models.routes.service_frontends import PATH
 from pytest_k8sha.models.workloads.namespaces import is_add_on, is_system
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
-    from pytest_k8sha.clusters.methods.resilience_verbs import TrafficSpec
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge
 
@@ -49,6 +48,27 @@ RECOVERY = 60.0
 
 
 @dataclass(frozen=True)
+class TrafficSpec:
+    """The arguments of `Cluster.traffic`."""
+
+    target: Any
+    path: str
+    namespace: str
+    port: int | str
+    host: str
+    ca: str | Path | None
+    headers: Mapping[str, str]
+    expect: str
+    rate: float
+    timeout: float
+    standby: Any
+    tunnel: bool
+    protocol: str = ""
+    request: bytes = b""
+    objective: str | None = None
+
+
+@dataclass(frozen=True)
 class _RoutedTarget(Target):
     """A target whose host name is not resolved; ``route`` provides the addresses."""
 
@@ -62,7 +82,7 @@ class Traffic:
     """The traffic of one test. ``probe``, ``users`` and ``routes`` are set while it runs."""
 
     probe: Probe
-    users: MeasuredUsers
+    users: TrafficStats
 
     def __init__(self, cluster: ConnectedCluster, spec: TrafficSpec) -> None:
         self._cluster = cluster
@@ -75,7 +95,7 @@ class Traffic:
         start_probe: Callable[..., Probe],
         judge: Judge,
         namespaces: Callable[[], Sequence[str]],
-    ) -> Iterator[MeasuredUsers]:
+    ) -> Iterator[TrafficStats]:
         """Runs the traffic during the block. ``judge`` gets the timeline for the report; ``namespaces`` returns the
         namespaces that the test has used."""
         spec = self._spec
@@ -91,7 +111,7 @@ class Traffic:
                 subject = f"service/{self.routes[0].name}{suffix}"
 
             probe = self.probe = start_probe(target, settle=0, **self._probe_options())
-            self.users = MeasuredUsers(subject, probe.rate)
+            self.users = TrafficStats(subject, probe.rate)
             measurement.add_probe(probe)
             self._await_steady(target, subject, not_ready)
 

@@ -1,5 +1,7 @@
 """Evaluates the traffic of a test after it has stopped, and adds its timeline to the report."""
 
+# ruff: noqa: SLF001 - `TrafficStats` is public, and these of its members are not for tests
+
 from __future__ import annotations
 
 import math
@@ -19,7 +21,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.experiments.probes.outage import Fault, Judgement, Outage
     from pytest_k8sha.experiments.probes.recovery_watch import RecoveryWatch
     from pytest_k8sha.experiments.probes.sample import Sample
-    from pytest_k8sha.experiments.traffic.users import MeasuredUsers
+    from pytest_k8sha.experiments.traffic.users import TrafficStats
 
 __tracebackhide__ = True  # pytest shows the test's line, not this module's frames
 
@@ -30,7 +32,7 @@ class TrafficResult:
 
     subject: str
     watch: RecoveryWatch
-    users: MeasuredUsers
+    users: TrafficStats
     standby: str
     judge: Judge
     inner_failure: blocks.ObjectiveMissed | None = None
@@ -67,12 +69,12 @@ class TrafficResult:
 
     def _evaluate(self, route_problem: str) -> None:
         outage = self._narrowed(self.watch.probe.outage())
-        self.users.conclude(outage, route_problem)
+        self.users._conclude(outage, route_problem)
 
         # Each clause of an objective allows for the requests that this machine did not send.
-        incomplete = (route_problem or outage.broken) if outage.objective else self.users.problem
+        incomplete = (route_problem or outage.broken) if outage.objective else self.users._problem
         if incomplete:
-            incomplete = self.users.not_measured(incomplete)
+            incomplete = self.users._not_measured(incomplete)
 
         # That prevents a pass, but the failures that were measured have happened.
         doubt = incomplete or self.watch.doubt or self._unused_standby(outage) or self.no_fault
@@ -108,11 +110,11 @@ class TrafficResult:
 
     def _check_unread(self, outage: Outage) -> None:
         """Checks what a test without an objective has not looked at."""
-        if not self.users.read:
+        if not self.users._read:
             enforcement.require_no_failures(self.subject, outage)
 
         unused_standby = self._unused_standby(outage)
-        if unused_standby and not outage.failed and "answered_by" not in self.users.read:
+        if unused_standby and not outage.failed and "answered_by" not in self.users._read:
             raise Inconclusive(unused_standby)
 
         # Traffic without a fault may be the baseline for another block of the test.

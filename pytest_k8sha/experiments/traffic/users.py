@@ -18,26 +18,47 @@ if TYPE_CHECKING:
 __tracebackhide__ = True  # pytest shows the test's line, not this module's frames
 
 
-class MeasuredUsers:
-    """See `pytest_k8sha.clusters.methods.resilience_verbs.TrafficStats`."""
+class TrafficStats:
+    """The results of the requests of `traffic`. Times are upper bounds in seconds, and infinite if requests failed
+    until a fault was undone.
+
+    For example::
+
+        with cluster.traffic("service/shop") as users:
+            cluster.restart("deployment/shop")
+        assert users.failed == 0
+
+    The block starts when the workloads behind the Service are rolled out, and requests have succeeded for one second.
+    After it, the traffic continues until rollouts are complete, old pods have terminated, and three more seconds have
+    passed. If requests still fail, it continues for up to one more minute.
+
+    A redirect counts as a failure. Requests that fail after a fault is undone, as in a failback, add to the downtime,
+    and their recovery is timed from the undo. An objective for ``recovery`` needs a fault in the block, or a change to
+    the test's pods or Services. For a limit below 2 s, the default ``timeout`` and ``rate`` are adapted.
+
+    The result is inconclusive if the sending process died, 10% of the requests were sent late, or none was sent for one
+    second. Without an objective, printing the results does not count as reading them.
+
+    If the test's fault begins outside the block, the objective is inconclusive.
+    """
 
     def __init__(self, subject: str, rate: float) -> None:
         self._subject = subject
         self._rate = rate
         self._outage: Outage | None = None
-        self.problem = ""
+        self._problem = ""
         """Why the samples may have missed failures; empty if they are complete."""
-        self.read: set[str] = set()
+        self._read: set[str] = set()
         """The metrics that the test has read, of those that depend on the outcome of the requests."""
-        self.fault_ends: list[float] = []
+        self._fault_ends: list[float] = []
         """The times at which the test began to undo faults that would not have ended by themselves."""
 
-    def conclude(self, outage: Outage, problem: str = "") -> None:
+    def _conclude(self, outage: Outage, problem: str = "") -> None:
         """Stores the samples after the traffic has ended."""
         self._outage = outage
-        self.problem = problem or _incomplete(outage, self._rate)
+        self._problem = problem or _incomplete(outage, self._rate)
 
-    def not_measured(self, problem: str) -> str:
+    def _not_measured(self, problem: str) -> str:
         return f"the traffic was not measured throughout: {problem}; so far {self!r}"
 
     def _measured(self) -> Outage:
@@ -45,13 +66,13 @@ class MeasuredUsers:
             problem = f"the traffic to {self._subject} is still running"
             raise UsageError(problem, remedy="read its metrics after the with block")
 
-        if self.problem:
-            raise Inconclusive(self.not_measured(self.problem))
+        if self._problem:
+            raise Inconclusive(self._not_measured(self._problem))
         return self._outage
 
     def _note_read(self, metric: str) -> None:
         if not caller.is_printing():
-            self.read.add(metric)
+            self._read.add(metric)
 
     def _rescued(self, outage: Outage) -> bool:
         """Whether requests failed until a fault was undone. The test itself then determined the outage's length."""
@@ -62,26 +83,31 @@ class MeasuredUsers:
         return any(
             end - span <= sample.sent <= end
             for sample in outage.failures
-            for end in self.fault_ends
+            for end in self._fault_ends
         )
 
     @property
     def sent(self) -> int:
+        """The number of requests."""
         return self._measured().sent
 
     @property
     def failed(self) -> int:
+        """The number of requests that timed out, had no 2xx status, or lacked the expected text. A gRPC call needs
+        the status OK, and a health check also SERVING."""
         self._note_read("failed")
         return self._measured().failed
 
     @property
     def downtime(self) -> float:
+        """The total time without a successful request."""
         self._note_read("downtime")
         outage = self._measured()
         return math.inf if self._rescued(outage) else outage.total.hi
 
     @property
     def recovery(self) -> float:
+        """The time from a fault until requests succeeded consistently; infinite if they never did."""
         self._note_read("recovery")
         recovery = self._measured().recovery
         if recovery is None:
@@ -92,10 +118,12 @@ class MeasuredUsers:
 
     @property
     def answered_by(self) -> Counter[str]:
+        """With a standby: the number of successful requests by cluster name."""
         self._note_read("answered_by")
         return self._measured().instances
 
     def latency(self, share: float = 0.99) -> float:
+        """Returns the latency at this quantile, such as 0.99 for p99."""
         self._note_read("latency")
         return self._measured().latency(share).hi
 

@@ -27,9 +27,16 @@ if TYPE_CHECKING:
 __tracebackhide__ = True  # pytest shows the test's line, not this module's frames
 
 
-class MeasuredWrites:
-    """See `pytest_k8sha.clusters.methods.write_verbs.Writes`. ``judge`` gets the timeline, and ``around_block`` is
-    entered while the writes run."""
+class Writes:
+    """The context manager that `Cluster.writes` returns, and its results. Inside the block of a fault, each use of
+    `lost`, `lost_keys` or `rpo` reads the data again.
+
+    For example::
+
+        with cluster.writes("statefulset/db", objective="rpo <= 5s") as writes:
+            cluster.kill("pod/db-0")
+        print(writes.acknowledged, writes.lost, writes.rpo)
+    """
 
     def __init__(
         self,
@@ -41,6 +48,7 @@ class MeasuredWrites:
         timeout: float,
         around_block: AbstractContextManager[None] | None = None,
     ) -> None:
+        """``judge`` gets the timeline, and ``around_block`` is entered while the writes run."""
         if not _is_number(rate) or not SLOWEST <= rate <= FASTEST:
             raise UsageError("the rate must be 5 to 1,000 writes per second", value=rate)
         if not _is_number(timeout) or not 0 < timeout <= DAY:
@@ -81,6 +89,7 @@ class MeasuredWrites:
 
     @property
     def acknowledged(self) -> int:
+        """The number of acknowledged writes."""
         writes = self._started()
         if writes.final:
             return writes.final.loss.acknowledged
@@ -88,19 +97,24 @@ class MeasuredWrites:
 
     @property
     def lost(self) -> int:
+        """The number of acknowledged writes that are missing or have another value."""
         return len(self.lost_keys)
 
     @property
     def lost_keys(self) -> list[str]:
+        """The keys of those writes, oldest first."""
         writes = self._started()
         return [writes.primary.key(seq) for seq in writes.comparison().missing]
 
     @property
     def rpo(self) -> float:
+        """An upper bound of the seconds of writes that were lost: 0 if none was, and infinite if the first was."""
         writes = self._started()
         return writes.rpo(writes.comparison()).hi
 
     def check_member(self, member: Any, read: Callable[[Any, Any], object]) -> None:
+        """Waits until ``read(cluster, member)`` returns every write that has survived, or else raises
+        `AssertionError`. The cluster is the standby, if there is one."""
         writes = self._started()
         store = writes.standby or writes.primary
         if not isinstance(store, FunctionStore):

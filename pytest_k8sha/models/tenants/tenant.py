@@ -6,7 +6,6 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Protocol
 
-from pytest_k8sha.clusters.methods.reach_spec import ReachSpec
 from pytest_k8sha.clusters.verbs.timeouts import READY_TIMEOUT
 from pytest_k8sha.core.assertions import caller
 from pytest_k8sha.core.assertions.answers import AccessResult, ReachResult
@@ -450,7 +449,7 @@ class Tenant:
         balancer or a host port exposes the target.
         """
         __tracebackhide__ = True
-        return self.cluster._probe_reach(ReachSpec(self, target, namespace, port, timeout))  # noqa: SLF001 - not for tests
+        return self.cluster._probe_reach(self, target, namespace, port=port, timeout=timeout)  # noqa: SLF001 - not for tests
 
     def create_secret(self, value: str, *, name: str = "") -> Object:
         """Creates a Secret in the tenant's namespace, as the cluster's administrator::

@@ -1,4 +1,4 @@
-"""The code behind the fixtures of `plugin.fixtures`, and behind the methods of `Cluster` that need the running test.
+"""The code behind the fixtures of `plugin.fixtures`, and the side of pytest for what `pytest_k8sha.api` needs.
 
 Start with `running_test`.
 """

@@ -17,6 +17,7 @@ from pytest_k8sha.clusters.verbs.sources import Source, read
 from pytest_k8sha.core.errors import ApiError, ImpactRefused, K8shaError, NotEvaluated
 from pytest_k8sha.core.model import LABEL_RUN, Impact, ObjectRef, Verdict, nonce
 from pytest_k8sha.models.diagnosis.failure_state import diagnostics
+from pytest_k8sha.plugin.fixture_support import running_test
 from pytest_k8sha.plugin.item_state import Case, case_of
 
 if TYPE_CHECKING:
@@ -185,26 +186,17 @@ class Applier:
         return bool((obj["metadata"].get("labels") or {}).get(LABEL_RUN) == self._cluster.run.id)
 
 
-def prober(
-    session: Session, request: pytest.FixtureRequest, *, enforced: bool = True
-) -> Callable[..., Probe]:
+def prober(session: Session, request: pytest.FixtureRequest) -> Callable[..., Probe]:
     """Returns `pytest_k8sha.availability` with the run's journal and a sample file next to the record. In a test that
-    uses the fixture `chaos`, the marker's objective is the default. Unless ``enforced``, the caller evaluates it."""
-    from pytest_k8sha.experiments.probes import enforced_probe
-    from pytest_k8sha.experiments.probes.availability import availability
-
-    create = enforced_probe.availability if enforced else availability
+    uses the fixture `chaos`, the marker's objective is the default."""
+    from pytest_k8sha.experiments.probes.enforced_probe import availability
 
     def start(target: str | Target, **options: Any) -> Probe:
-        folder = session.options.out or (
-            session.options.record.parent if session.options.record else None
-        )
-        if folder:
-            options.setdefault("samples", folder / "samples" / f"{nonce('probe')}.jsonl")
+        options.setdefault("samples", session.config.stash[running_test.KEY].new_sample_file())
         if "chaos" in request.fixturenames:
             options.setdefault("objective", request.getfixturevalue("chaos").objective)
 
-        return create(target, journal=session.folder.journal, **options)
+        return availability(target, journal=session.folder.journal, **options)
 
     return start
 

@@ -17,7 +17,7 @@ from difflib import get_close_matches
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.methods.resilience_verbs import DATABASE_CHECKS
+from pytest_k8sha.api.cluster import DATABASE_CHECKS
 from pytest_k8sha.core.catalogue.declaration import SUITES, CheckSpec, spec_of
 from pytest_k8sha.core.catalogue.system_checks import INDEX_FILE, built_in_nodes, third_party_checks
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, UsageError, WaitTimeout

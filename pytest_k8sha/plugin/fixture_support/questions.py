@@ -1,28 +1,16 @@
-"""Connects `may` and `can_reach` to the running test. A result explains a failed assertion, and must be used."""
+"""A result of `may` or `can_reach` explains a failed assertion, and must be used."""
 
 from __future__ import annotations
 
 from collections.abc import Generator, Sequence
-from functools import partial
-from typing import TYPE_CHECKING
 
 import pytest
 
 from pytest_k8sha.core.assertions.answers import ReachResult, YesOrNo, was_read
 from pytest_k8sha.core.errors import (
-    Inconclusive,
-    K8shaError,
-    NotEvaluated,
-    RequestError,
     UsageError,
-    WaitFailed,
-    WaitTimeout,
 )
 from pytest_k8sha.plugin.item_state import judge_of
-
-if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
-    from pytest_k8sha.clusters.methods.reach_spec import ReachSpec
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 
@@ -32,12 +20,8 @@ TABLE = "connections tested"
 class Questions:
     """Follows the results that a test function gets. Those of a fixture may be meant for another test."""
 
-    def __init__(self) -> None:
-        self._results: list[YesOrNo] = []
-
-    def attach(self, cluster: Cluster) -> None:
-        cluster._note_result = self._results.append  # noqa: SLF001 - not for tests
-        cluster._probe_reach = partial(_can_reach, cluster)  # noqa: SLF001 - not for tests
+    def __init__(self, results: list[YesOrNo]) -> None:
+        self._results = results
 
     @pytest.hookimpl(wrapper=True)
     def pytest_runtest_call(self, item: pytest.Item) -> Generator[None]:
@@ -60,22 +44,6 @@ class Questions:
                     f"the test never used the result {result!r}",
                     remedy="put `assert` or `assert not` before the call",
                 )
-
-
-def _can_reach(cluster: Cluster, spec: ReachSpec) -> ReachResult:
-    from pytest_k8sha.experiments.connections.reach.trial import can_reach
-
-    cluster.require_real_pods("can_reach")
-    try:
-        result = can_reach(cluster, spec)
-    except (NotEvaluated, RequestError, WaitFailed, WaitTimeout) as error:
-        # For NotEvaluated, pytest would skip the test, and CI would stay green.
-        raise Inconclusive(f"the connection could not be tested: {error}") from None
-    except K8shaError as error:
-        raise error.with_traceback(None) from None
-
-    cluster._note_result(result)  # noqa: SLF001 - not for tests
-    return result
 
 
 def _explain(error: AssertionError, results: Sequence[YesOrNo]) -> None:

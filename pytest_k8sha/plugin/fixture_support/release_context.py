@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.model import nonce
-from pytest_k8sha.plugin.fixture_support import inline_checks, test_namespaces
+from pytest_k8sha.plugin.fixture_support import inline_checks, running_test
 
 if TYPE_CHECKING:
     import pytest
@@ -29,13 +29,13 @@ class ReleaseContext:
     cluster: Cluster
 
     @property
-    def _tracker(self) -> test_namespaces.TestNamespaces:
-        return self.session.config.stash[test_namespaces.KEY]
+    def _tracker(self) -> running_test.PytestTest:
+        return self.session.config.stash[running_test.KEY]
 
     @property
     def request(self) -> pytest.FixtureRequest:
         """That of the fixture with a wider scope that is being set up, or else that of the test."""
-        return self._tracker.current_request()
+        return self._tracker.scope
 
     def search_path(self) -> list[Path]:
         """Returns the folders in which a relative path is looked up."""

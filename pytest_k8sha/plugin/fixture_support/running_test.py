@@ -1,364 +1,321 @@
-"""Connects a cluster's methods to the calling test: its namespaces, its traffic and its report."""
+"""Follows pytest through its tests and fixtures, and tells the methods of `Cluster` about the running one."""
 
 from __future__ import annotations
 
-import logging
-from collections.abc import Callable, Collection, Iterable, Iterator
-from contextlib import AbstractContextManager, contextmanager
-from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Any
+import threading
+from collections.abc import Callable, Collection, Generator
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, cast, override
 
-from pytest_k8sha.clusters.methods.outside_test import CALL_IN_TEST, no_test_error
-from pytest_k8sha.clusters.methods.resilience_verbs import (
-    DATABASE_CHECKS,
-    FaultInjector,
-    TrafficSpec,
-    TrafficStats,
-)
-from pytest_k8sha.clusters.verbs.timeouts import READY_TIMEOUT
-from pytest_k8sha.core.assertions.blocks import must_enter
-from pytest_k8sha.core.errors import (
-    ImpactRefused,
-    Inconclusive,
-    NotEvaluated,
-    UsageError,
-)
-from pytest_k8sha.core.model import Impact
-from pytest_k8sha.experiments.traffic.applied_workloads import await_ready, is_awaited, is_custom
-from pytest_k8sha.plugin.fixture_support import chaos_marker
-from pytest_k8sha.plugin.item_state import case_of, judge_of, needs_of, uses_chaos
+import pytest
+
+from pytest_k8sha.api.running_test import RunningTest
+from pytest_k8sha.clusters.cleanup import finalizers
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.model import Impact, nonce
+from pytest_k8sha.plugin.fixture_support.finalization import finalize
+from pytest_k8sha.plugin.fixture_support.tenant_cleanup import TenantCleanup
+from pytest_k8sha.plugin.item_state import case_of, judge_of, needs_of
 
 if TYPE_CHECKING:
+    from pytest_k8sha.api.chaos import ChaosState
     from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.dependencies.edges import Edge
-    from pytest_k8sha.clusters.methods.write_verbs import Writes, WritesSpec
+    from pytest_k8sha.clusters.kube.resources import Resource
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.experiments.calls.proxy import Proxy
-    from pytest_k8sha.experiments.traffic.traffic import Traffic
-    from pytest_k8sha.plugin.fixture_support.chaos_fixture import Chaos
+    from pytest_k8sha.core.verdicts.judge import Judge
+    from pytest_k8sha.experiments.databases.database import Database
     from pytest_k8sha.plugin.session import Session
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 
-CHECK_START = 40.0
-"""Seconds for the applied workloads to become ready before checks that inject no fault."""
-DATABASE_START = 20.0
-"""Seconds for a database to elect a primary and replicate, once its pods are ready."""
-NOT_READY = "workloads that did not become ready"
+KEY: pytest.StashKey[PytestTest] = pytest.StashKey()
 
 
-@contextmanager
-def _never_skipped(verb: str) -> Iterator[None]:
-    """Turns `NotEvaluated` into `Inconclusive`, so that a fault that cannot be injected does not skip the test."""
-    try:
+class PytestTest(RunningTest):
+    """Tracks the running test, and the wider-scoped fixtures that are being set up."""
+
+    def __init__(self, session: Session) -> None:
+        super().__init__()
+        self.session = session
+        self.tenant_cleanup = TenantCleanup(session, lambda: self.scope)
+        self._item: Any = None
+        self._fixture_requests: list[pytest.FixtureRequest] = []
+        self._names: dict[pytest.Item | pytest.FixtureRequest, str] = {}
+        self._created: dict[tuple[int, str], str] = {}
+        self._fixture_forwards: list[tuple[str | None, Cluster, Object]] = []
+        """The pods that active wider-scoped fixtures forward a port to, each with the fixture's name."""
+        self._lock = threading.RLock()
+
+    def pytest_runtest_setup(self, item: pytest.Item) -> None:
+        self._item = item
+        for cluster in self.clusters:
+            cluster.deleted_in_teardown = ()
+
+        # The test may use a connection that its fixture opened before an earlier test.
+        for fixture, cluster, pod in self._fixture_forwards:
+            if fixture in getattr(item, "fixturenames", ()):
+                self._note_forward_of_test(cluster, pod)
+
+    @pytest.hookimpl(wrapper=True, trylast=True)
+    def pytest_runtest_call(self) -> Generator[None]:
+        """Fails a test that has created a backup, and never restored it."""
         yield
-    except NotEvaluated as error:  # pytest would skip the test, and CI would stay green
-        raise Inconclusive(f"`{verb}` injected no fault: {error}") from None
+        for backup in self.backups.values():
+            if not backup.outlives_test:
+                backup.require_restored()
 
+    @pytest.hookimpl(tryfirst=True, specname="pytest_runtest_teardown")
+    def pytest_finalize_before_fixtures(self, item: pytest.Item) -> None:
+        """Lets operators finalize the objects of a test before its fixtures stop them."""
+        case = case_of(item)
+        # Bundled checks clean up themselves.
+        if case is None or case.is_bundled or not self.clusters:
+            return
 
-@dataclass
-class ClusterInTest:
-    """Connects one cluster to the running test. ``item`` returns that test, or None. All clusters share
-    ``running_traffic``, so a fault on one cluster is marked on the traffic to every cluster."""
+        from pytest_k8sha.plugin.fixture_support.fixture_helpers import Applier
 
-    session: Session
-    cluster: Cluster
-    item: Callable[[], Any]
-    running_traffic: list[Traffic]
-    fixture_namespaces: list[str] = field(default_factory=list)
-    """The namespaces of the active fixtures that outlive a test."""
-    _proxy: Proxy | None = None
-    _active_fault: str = ""
+        applier = getattr(item, "funcargs", {}).get("apply")
+        for cluster in self.clusters:
+            if self._names.get(item) in cluster.guard.namespaces:
+                self._finalize(cluster, self._names[item])
+            if isinstance(applier, Applier) and cluster.name == case.cluster:
+                finalize(self.session, cluster, applier._outside_namespaces)  # noqa: SLF001 - no part of the API
 
-    def note_namespace(self, namespace: str) -> None:
-        """Notes a namespace that an ordinary test used. Checks evaluate it, and a failure shows its state."""
-        case = case_of(self.item()) if self.item() else None
+    def _finalize(self, cluster: Cluster, namespace: str) -> None:
+        finalize(self.session, cluster, lambda: finalizers.objects_in(cluster.client, namespace))
+
+    @pytest.hookimpl(trylast=True)
+    def pytest_runtest_teardown(self) -> None:
+        self._item = None
+
+    @pytest.hookimpl(wrapper=True)
+    def pytest_fixture_setup(
+        self, fixturedef: pytest.FixtureDef[Any], request: pytest.FixtureRequest
+    ) -> Generator[None, Any, Any]:
+        if fixturedef.scope == "function":
+            return (yield)
+
+        self._fixture_requests.append(request)
+        try:
+            return (yield)
+        finally:
+            self._fixture_requests.pop()
+
+    # The test, and its lifetime
+
+    @property
+    def request(self) -> pytest.FixtureRequest:
+        """The request of the running test. Raises `UsageError` if no test is running."""
+        request: pytest.FixtureRequest | None = getattr(self._item, "_request", None)
+        if not request:
+            raise UsageError(
+                "no test is running", remedy="call this in a test, or while a fixture is set up"
+            )
+        return request
+
+    @property
+    @override
+    def is_running(self) -> bool:
+        return self._item is not None
+
+    @property
+    @override
+    def nodeid(self) -> str:
+        return str(self.request.node.nodeid)
+
+    @property
+    @override
+    def shares_clusters(self) -> bool:
+        if self.session.role != "worker":
+            return False
+        return needs_of(self.request.node).impact is not Impact.DISRUPT
+
+    @property
+    @override
+    def marker_objective(self) -> str | None:
+        marker = self.request.node.get_closest_marker("chaos")
+        objective: str | None = marker.kwargs.get("objective") if marker else None
+        return objective
+
+    @property
+    @override
+    def failed_tests(self) -> int:
+        pytest_session = self.session.config.pluginmanager.get_plugin("session")
+        return cast("pytest.Session", pytest_session).testsfailed
+
+    @property
+    @override
+    def scope(self) -> pytest.FixtureRequest:
+        request: pytest.FixtureRequest | None
+        if self._fixture_requests:
+            request = self._fixture_requests[-1]
+        else:
+            request = getattr(self._item, "_request", None)
+        if request is None:
+            raise UsageError(
+                "no test is running, so there is no default namespace", remedy="pass namespace=…"
+            )
+        return request
+
+    @override
+    def at_teardown(self, finalizer: Callable[[], object]) -> None:
+        self.request.addfinalizer(finalizer)
+
+    @override
+    def chaos_state(self) -> ChaosState:
+        from pytest_k8sha.plugin.fixture_support.chaos_arguments import state_of
+
+        return state_of(self.session, self.request.node)
+
+    def test_folder(self) -> Path:
+        """Returns the folder of the running test's file, or else the rootdir."""
+        return Path(self._item.path.parent) if self._item else self.session.config.rootpath
+
+    # Its namespaces
+
+    @override
+    def default_namespace(self, cluster: Cluster) -> str:
+        with self._lock:  # async tests call cluster methods from several threads
+            return self._default_namespace(cluster)
+
+    def _default_namespace(self, cluster: Cluster) -> str:
+        request = self.scope
+        case = case_of(self._item) if self._item else None
+        if not self._fixture_requests and case and case.cluster == cluster.name:
+            return str(request.getfixturevalue("namespace"))
+
+        # The fixture `namespace` serves neither a wider scope nor another cluster of the fleet.
+        key = (id(request), cluster.name)
+        if key not in self._created:
+            from pytest_k8sha.plugin.fixture_support.fixture_helpers import fresh_namespace
+
+            name = self.name_for(request if self._fixture_requests else self._item)
+            lifecycle = fresh_namespace(self.session, cluster, self._item, name)
+            self._created[key] = next(lifecycle)
+            request.addfinalizer(partial(self._end, key, lifecycle))
+            if self._fixture_requests:
+                # It runs before the finalizer above, and before what the fixture depends on ends.
+                request.addfinalizer(partial(self._finalize, cluster, self._created[key]))
+        return self._created[key]
+
+    def _end(self, key: tuple[int, str], lifecycle: Any) -> None:
+        """Deletes a namespace that `_default_namespace` created, by running its generator to the end."""
+        del self._created[key]
+        next(lifecycle, None)
+
+    def name_for(self, owner: pytest.Item | pytest.FixtureRequest) -> str:
+        """Returns the name that the namespace of a test, or of a wider-scoped fixture, has on every cluster."""
+        if owner not in self._names:
+            self._names[owner] = nonce("k8sha-test")
+            # A test that runs again needs a new name, since its last namespace may still be terminating.
+            owner.addfinalizer(partial(self._names.pop, owner))
+        return self._names[owner]
+
+    @override
+    def namespaces_on(self, cluster: ConnectedCluster) -> list[str]:
+        case = case_of(self.request.node)
+        return case.namespaces_on(cluster.name) if case else []
+
+    @override
+    def note_namespace(self, cluster: Cluster, namespace: str) -> None:
+        case = case_of(self._item) if self._item else None
         if case and case.spec is None:
-            case.used.setdefault(self.cluster.name, {})[namespace] = None
+            case.used.setdefault(cluster.name, {})[namespace] = None
 
-    def note_forward(self, pod: Object) -> None:
-        """Notes a pod that a port was forwarded to, so that a failure of the running test shows its log."""
-        item = self.item()
+        # A wider-scoped fixture uses it until its own teardown.
+        if self._fixture_requests and namespace not in cluster.fixture_namespaces:
+            cluster.fixture_namespaces = (*cluster.fixture_namespaces, namespace)
+            self.scope.addfinalizer(partial(_forget_fixture_namespace, cluster, namespace))
+
+    @override
+    def before_apply(self, cluster: Cluster, resource: Resource, name: str, namespace: str) -> None:
+        self.tenant_cleanup.before_apply(cluster, resource, name, namespace)
+
+    # Its report
+
+    @property
+    @override
+    def judge(self) -> Judge:
+        return judge_of(self.request.node)
+
+    @override
+    def say(self, text: str, *, section: str = "") -> None:
+        self.session.progress.say(text)
+        if section:
+            self.request.node.add_report_section("call", section, text)
+
+    @override
+    def warn(self, text: str) -> None:
+        self.session.progress.warn(text)
+
+    @override
+    def leave(self, what: str, cluster: Cluster, error: Exception) -> None:
+        self.session.leave(what, cluster.name, error)
+
+    @override
+    def note_forward(self, cluster: Cluster, pod: Object) -> None:
+        self._note_forward_of_test(cluster, pod)
+
+        # A slice, because the set-up can end while a connection's thread is here.
+        for request in self._fixture_requests[-1:]:
+            entry = (request.fixturename, cluster, pod)
+            self._fixture_forwards.append(entry)
+            request.addfinalizer(partial(self._fixture_forwards.remove, entry))
+
+    def _note_forward_of_test(self, cluster: Cluster, pod: Object) -> None:
+        item = self._item
         case = case_of(item) if item else None
         if case is None:
             return
 
         # The logs of other people's namespaces stay out of the report.
         namespace = pod["metadata"]["namespace"]
-        if namespace not in [*case.namespaces_on(self.cluster.name), *self.fixture_namespaces]:
+        if namespace not in [*case.namespaces_on(cluster.name), *cluster.fixture_namespaces]:
             return
 
         latest = (namespace, pod["metadata"]["name"])
-        earlier = case.forwarded.get(self.cluster.name, [])
-        case.forwarded[self.cluster.name] = list(dict.fromkeys([latest, *earlier]))
+        earlier = case.forwarded.get(cluster.name, [])
+        case.forwarded[cluster.name] = list(dict.fromkeys([latest, *earlier]))
 
-    def _namespaces_with_fixtures(self) -> list[str]:
-        """Returns the namespaces of the running test, and of the active fixtures that outlive it."""
-        return [*self._namespaces(), *self.fixture_namespaces]
+    @override
+    def new_sample_file(self) -> Path | None:
+        options = self.session.options
+        folder = options.out or (options.record.parent if options.record else None)
+        return folder / "samples" / f"{nonce('probe')}.jsonl" if folder else None
 
-    def _namespaces(self) -> list[str]:
-        """Returns the namespaces that the running test has used on this cluster."""
-        case = case_of(self._request.node)
-        return case.namespaces_on(self.cluster.name) if case else []
-
-    @property
-    def _request(self) -> Any:
-        """The fixture request of the running test. Raises `UsageError` if no test is running."""
-        request = getattr(self.item(), "_request", None)
-        if not request:
-            raise no_test_error(CALL_IN_TEST)
-        return request
-
-    def traffic(self, spec: TrafficSpec) -> AbstractContextManager[TrafficStats]:
-        """Implements `Cluster.traffic`: sends requests during the block, and reports them with the test."""
-        return must_enter("cluster.traffic", self._traffic(spec))
-
-    @contextmanager
-    def _traffic(self, spec: TrafficSpec) -> Iterator[TrafficStats]:
-        from pytest_k8sha.experiments.traffic.traffic import Traffic
-        from pytest_k8sha.plugin.fixture_support.fixture_helpers import prober
-
-        objective = chaos_marker.with_marker_objective(self._request.node, spec.objective)
-        traffic = Traffic(self.cluster, replace(spec, objective=objective))
-        request = self._request
-        with traffic.running(
-            prober(self.session, request, enforced=False), judge_of(request.node), self._namespaces
-        ) as users:
-            self.running_traffic.append(traffic)
-            try:
-                with chaos_marker.measured_block(request.node, self.cluster):
-                    yield users
-            finally:
-                self.running_traffic.remove(traffic)
-
-    def faults(self, verb: str) -> AbstractContextManager[FaultInjector]:
-        """Returns a context manager that yields the fault injector. ``verb`` names the calling method in errors."""
-        return must_enter(f"cluster.{verb}", self._faults(verb))
-
-    @contextmanager
-    def _faults(self, verb: str) -> Iterator[FaultInjector]:
-        from pytest_k8sha.experiments.faults.blocks.faults import WorkloadFaults
-
-        self._permit(verb, Impact.DISRUPT)
-        if self._active_fault:
-            raise UsageError(
-                f"`{verb}` cannot start during `{self._active_fault}`: a cluster has one fault at a time",
-                remedy="put one fault after the other",
-            )
-
-        self._active_fault = verb
-        try:
-            with _never_skipped(verb):
-                yield WorkloadFaults(self.cluster, self.running_traffic)
-        finally:
-            self._active_fault = ""
-
-    def writes(self, spec: WritesSpec) -> Writes:
-        """Implements `Cluster.writes`: writes during the block, and reports the lost writes with the test."""
-        from pytest_k8sha.experiments.writes.result import MeasuredWrites
-        from pytest_k8sha.plugin.fixture_support.write_stores import WriteStores
-
-        stores = WriteStores(self.session, self.cluster, spec, self._namespaces_with_fixtures)
-        self._permit("writes", Impact.EXERCISE)
-
-        judge = judge_of(self._request.node)
-        return MeasuredWrites(
-            stores.opened(),
-            judge,
-            objective=spec.objective,
-            rate=spec.rate,
-            timeout=spec.timeout,
-            around_block=chaos_marker.measured_block(self._request.node, self.cluster),
-        )
-
-    def chaos(self) -> Chaos:
-        """Implements `Cluster.chaos`."""
-        item = self._request.node
-        if not uses_chaos(item):  # such a test has the cluster to itself already
-            self._permit("chaos", Impact.DISRUPT)
-        return chaos_marker.chaos_on(self.session, item, self.cluster)
-
-    def proxy(self, verb: str, namespaces: Iterable[str]) -> Proxy:
-        """Returns the test's proxy. It runs until the test ends, because open connections end with it."""
-        from pytest_k8sha.experiments.calls.proxy import Proxy
-
-        self._permit(verb, Impact.DISRUPT)
-        self.cluster.require_real_pods(verb)
-        if self._proxy is None:
-            self._proxy = Proxy(self.cluster)
-            self._request.addfinalizer(self._stop_proxy)
-
-        self._proxy.add_namespaces([*filter(None, namespaces), *self.ready_namespaces()])
-        return self._proxy
-
-    def _stop_proxy(self) -> None:
-        proxy = self._proxy
-        self._proxy = None
-        if proxy:
-            proxy.stop()
-
-    def ready_namespaces(self) -> list[str]:
-        """Returns the namespaces of the test and of its fixtures, once the workloads that they applied are ready."""
-        namespaces = self._namespaces_with_fixtures()
-        self._await_workloads(namespaces)
-        return namespaces
-
-    def break_calls(self, faults: tuple[str, ...], namespace: str) -> AbstractContextManager[None]:
-        """Implements `Cluster.break_calls`: injects faults into calls during the block, and requires an effect."""
-        return must_enter("cluster.break_calls", self._break_calls(faults, namespace))
-
-    @contextmanager
-    def _break_calls(self, lines: tuple[str, ...], namespace: str) -> Iterator[None]:
-        from pytest_k8sha.experiments.calls.engine import require_effect
-        from pytest_k8sha.experiments.calls.fault import CallFault
-        from pytest_k8sha.experiments.probes.fault_events import announced
-
-        faults = list(map(CallFault.parse, lines))
-        proxy = self.proxy("break_calls", [namespace])
-        since = len(proxy.calls())
-        with (
-            _never_skipped("break_calls"),
-            announced(self.cluster.name, " and ".join(lines)) as event,
-            proxy.injected(faults),
-        ):
-            event.injected()
-            yield
-            event.before_undo()
-
-        require_effect(faults, proxy.calls(since))
-
-    def observe_calls(self, namespace: str) -> AbstractContextManager[set[str]]:
-        """Implements `Cluster.observe_calls`. The set that it yields is filled when the block ends."""
-        return must_enter("cluster.observe_calls", self._observe_calls(namespace))
-
-    @contextmanager
-    def _observe_calls(self, namespace: str) -> Iterator[set[str]]:
-        proxy = self.proxy("observe_calls", [namespace])
-        names = set[str]()
-        since = len(proxy.calls())
-        proxy.open = set()
-        with _never_skipped("observe_calls"), proxy.observing():
-            yield names
-
-        observed = proxy.open | {call.dependency for call in proxy.calls(since)}
-        names.update(map(str, observed))
-        self.record_edges(
-            [proxy.edge(dependency, self._request.node.nodeid) for dependency in sorted(observed)]
-        )
-
-    def record_edges(self, edges: list[Edge]) -> None:
-        """Adds observed edges to the dependency map, beside those that their callers' namespaces declare."""
+    @override
+    def record_edges(
+        self, cluster: Cluster, edges: list[Edge], namespaces: Collection[str]
+    ) -> None:
         from pytest_k8sha.plugin.recording import dependencies
 
-        namespaces = self._proxy.application.namespaces if self._proxy else []
-        self.cluster.snapshot.forget()
-        dependencies.record_edges(self.session, self.cluster, edges, namespaces)
+        cluster.snapshot.forget()
+        dependencies.record_edges(self.session, cluster, edges, namespaces)
 
-    def check(self, ids: tuple[str, ...], namespace: str, optional: Collection[str] = ()) -> None:
-        """Implements `Cluster.check`: runs bundled checks once the workloads that the test applied are ready."""
-        from pytest_k8sha.plugin.fixture_support import inline_checks
+    # What needs the hooks and fixtures of pytest
 
-        checks = [inline_checks.find(check_id) for check_id in ids]
-        for check in checks:
-            self._permit(check.spec.id, check.spec.impact)
+    @override
+    def databases_in(self, cluster: ConnectedCluster, namespace: str) -> list[Database]:
+        from pytest_k8sha.experiments.databases import operators
 
-        disrupts = any(check.spec.impact is Impact.DISRUPT for check in checks)
-        if namespace:
-            namespaces = [namespace]
-        else:
-            namespaces = self._namespaces() or [self.cluster.namespace]
-            if disrupts:
-                self._require_own(namespaces)
+        config = self.session.config
+        answers = config.hook.pytest_k8sha_stateful_plugs(config=config)
+        plugins = [operator for answer in answers for operator in answer]
+        entries = self.session.restore_plan(cluster).databases
+        return operators.discover(cluster, [namespace], entries, plugins)
 
-        objects = self.cluster.applied_objects.take([*namespaces, *self._namespaces()])
-        timeout = READY_TIMEOUT if disrupts else CHECK_START
-        not_ready = await_ready(self.cluster, filter(is_awaited, objects), timeout)
-        if objects and set(ids) & set(DATABASE_CHECKS):
-            not_ready += self._await_databases(objects, namespaces)
+    @override
+    def run_checks(
+        self, cluster: Cluster, ids: tuple[str, ...], namespace: str, optional: Collection[str] = ()
+    ) -> None:
+        from pytest_k8sha.plugin.fixture_support import cluster_check
 
-        preface = self._report_not_ready(not_ready)
-        inline_checks.run(
-            checks, self.session, self.cluster, namespaces, self._request, optional, preface=preface
-        )
+        cluster_check.run(self, cluster, ids, namespace, optional)
 
-    def _require_own(self, namespaces: list[str]) -> None:
-        """Raises `UsageError` for a namespace that this run did not create."""
-        for name in namespaces:
-            if not self.cluster.guard.owns(name):
-                raise UsageError(
-                    "the check would disrupt every workload of a namespace that this run did not create",
-                    value=name,
-                    remedy="pass namespace=… if that is intended",
-                )
 
-    def _await_databases(self, objects: list[Any], namespaces: list[str]) -> list[dict[str, str]]:
-        """Waits until the applied databases replicate. Returns the custom resources that did not become ready."""
-        from pytest_k8sha.plugin.fixture_support import inline_checks
-
-        # A database is formed after its pods are ready. An operator or a Job may have to do that, or create them.
-        custom = [obj for obj in objects if is_custom(obj)]
-        has_job = any(obj["kind"] == "Job" for obj in objects)
-        timeout = READY_TIMEOUT if custom or has_job else DATABASE_START
-
-        inline_checks.await_databases(
-            self.session, self.cluster, namespaces, self._request, timeout
-        )
-        return await_ready(self.cluster, custom, READY_TIMEOUT)
-
-    def await_applied(self) -> str:
-        """Waits for the workloads that the test and its fixtures have applied. Returns a line for each that did not
-        become ready. That is no error, since a test may apply a broken workload on purpose."""
-        namespaces = self._namespaces_with_fixtures() if self.item() else []
-        return self._await_workloads(namespaces)
-
-    def await_before_forward(self, timeout: float) -> None:
-        """Like `await_applied`, for a port-forward."""
-        if not self.item():
-            return
-
-        # A later check or fault still waits by itself: it may allow more time, and also waits for databases.
-        objects = self.cluster.applied_objects.peek(self._namespaces_with_fixtures())
-        not_ready = await_ready(self.cluster, filter(is_awaited, objects), timeout)
-        self._report_not_ready(not_ready)
-
-        # pytest hides the log of a test that passes, which would leave the delay unexplained.
-        for row in not_ready:
-            self.session.progress.say(
-                f"{self.cluster.name}: continuing although {row['workload']} is not ready; "
-                "if that is intended, pass wait_ready=False to skip the wait"
-            )
-
-    def _await_workloads(self, namespaces: list[str]) -> str:
-        objects = self.cluster.applied_objects.take(namespaces)
-        not_ready = await_ready(self.cluster, filter(is_awaited, objects), READY_TIMEOUT)
-        return self._report_not_ready(not_ready)
-
-    def _report_not_ready(self, not_ready: list[dict[str, str]]) -> str:
-        """Adds the workloads that did not become ready to the test's result, logs them, and returns that text."""
-        text = "\n".join(
-            f"{row['workload']} did not become ready: {row['state']}" for row in not_ready
-        )
-        if not_ready:
-            judge = judge_of(self._request.node)
-            rows = [*judge.tables.get(NOT_READY, []), *not_ready]
-            latest_rows = {row["workload"]: row for row in rows}
-            judge.table(NOT_READY, list(latest_rows.values()))
-            logging.getLogger(__name__).warning("%s", text)
-        return text
-
-    def _permit(self, action: str, impact: Impact) -> None:
-        """Raises if an action exceeds the cluster's impact ceiling, or would disrupt the tests of other workers."""
-        cluster = self.cluster
-        if impact > cluster.ceiling:
-            raise ImpactRefused(
-                f"`{action}` has the impact {impact}, but the impact ceiling of {cluster.name} is {cluster.ceiling}",
-                remedy=f'raise its ceiling, or skip the test on it with the marker k8sha_impact("{impact}")',
-            )
-
-        if impact is not Impact.DISRUPT or self.session.role != "worker":
-            return
-        if needs_of(self._request.node).impact is not Impact.DISRUPT:
-            raise UsageError(
-                f"`{action}` would disrupt the tests that other workers run on cluster {cluster.name}",
-                remedy='@pytest.mark.k8sha_impact("disrupt") gives the test exclusive use of the cluster',
-            )
+def _forget_fixture_namespace(cluster: Cluster, namespace: str) -> None:
+    remaining = [name for name in cluster.fixture_namespaces if name != namespace]
+    cluster.fixture_namespaces = remaining

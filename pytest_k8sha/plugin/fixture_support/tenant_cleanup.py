@@ -28,9 +28,6 @@ class TenantCleanup:
         self._current_request = current_request
         self._is_active = False
 
-    def attach(self, cluster: Cluster) -> None:
-        cluster._before_apply = partial(self._before_apply, cluster)  # noqa: SLF001 - not for tests
-
     def pytest_runtest_setup(self, item: pytest.Item) -> None:
         case = case_of(item)
         self._is_active = case is not None and not case.is_bundled  # those clean up themselves
@@ -40,9 +37,7 @@ class TenantCleanup:
         self._is_active = False  # pytest takes no more finalizers
         yield
 
-    def _before_apply(
-        self, cluster: Cluster, resource: Resource, name: str, namespace: str
-    ) -> None:
+    def before_apply(self, cluster: Cluster, resource: Resource, name: str, namespace: str) -> None:
         affected = name if resource.kind.qualified == "namespaces" else namespace
         if not self._is_active or (cluster.name, affected) not in self._session.tenant_namespaces:
             return

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any
 
 import pytest
 
@@ -14,7 +14,7 @@ from pytest_k8sha.core.assertions import blocks
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.experiments.calls.fault import NAME, TARGET, CallFault
-from pytest_k8sha.plugin.fixture_support import forgotten_steps
+from pytest_k8sha.plugin.fixture_support import forgotten_steps, running_test
 from pytest_k8sha.plugin.item_state import SEARCH_SECTION, Case, case_of, is_search
 from pytest_k8sha.plugin.searches.invariants import invariants_of
 
@@ -22,7 +22,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.experiments.calls.findings import Findings
     from pytest_k8sha.experiments.calls.runner import ProxiedTest
     from pytest_k8sha.experiments.calls.runs import Faults, Run
-    from pytest_k8sha.plugin.fixture_support.running_test import ClusterInTest
     from pytest_k8sha.plugin.session import Session
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
@@ -162,6 +161,7 @@ class FaultSearch:
 
     def _search(self, case: Case, spec: SearchSpec) -> None:
         """Runs the test without a fault, then with each set of faults, and judges the runs."""
+        from pytest_k8sha.api.calls import proxy_of
         from pytest_k8sha.experiments.calls.findings import MARGIN
         from pytest_k8sha.experiments.calls.runner import ProxiedTest
         from pytest_k8sha.plugin.searches.search_result import conclude
@@ -176,14 +176,14 @@ class FaultSearch:
                 )
                 raise UsageError(problem, value=name)
 
-        test = cast("ClusterInTest", cluster.running_test)
-        proxy = test.proxy("k8sha_search", namespaces)
+        test = self._session.config.stash[running_test.KEY]
+        proxy = proxy_of(test, cluster, "k8sha_search", namespaces)
         proxy.hang_limit = spec.max_timeout + MARGIN
         runner = ProxiedTest(
             cluster,
             proxy,
             partial(_run_once, case),
-            test.ready_namespaces,
+            partial(test.ready_namespaces, cluster),
             invariants=invariants_of(case.item),
             progress=self._session.progress.say,
             shows_results=bool(spec.replay),
@@ -205,9 +205,9 @@ class FaultSearch:
             # A replay tries too few faults to tell whether a dependency is required.
             need = "" if spec.replay else findings.need(dependency)
             edges.append(proxy.edge(dependency, case.item.nodeid, need))
-        test.record_edges(edges)
+        test.record_edges(cluster, edges, proxy.application.namespaces)
 
-        is_shared = bool(namespaces or test.fixture_namespaces)
+        is_shared = bool(namespaces or cluster.fixture_namespaces)
         if is_shared:
             runner.reconnect()
 

@@ -23,7 +23,7 @@ from pytest_k8sha.systems.helm.releases.masking import ValueMask
 from pytest_k8sha.systems.helm.releases.runner import helm_environment
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.methods.chart_spec import ChartSpec
+    from pytest_k8sha.clusters.chart_spec import ChartSpec
     from pytest_k8sha.clusters.providers.base import Progress
     from pytest_k8sha.extension import Cluster, Object
 

@@ -10,7 +10,8 @@ from pytest_k8sha.core.runtime import processes
 TESTS = """
 import pytest
 from pytest_k8sha import Inconclusive
-from pytest_k8sha.plugin.fixture_support import inline_checks, running_test
+from pytest_k8sha.api import running_test
+from pytest_k8sha.plugin.fixture_support import cluster_check, inline_checks
 from pytest_k8sha.experiments.faults.blocks.faults import WorkloadFaults
 
 def deployment(name, seconds=0, paused=False, **pod):
@@ -36,7 +37,7 @@ def test_a_fault_waits_for_the_other_workloads_too(cluster, monkeypatch):
     assert cluster.kill("deployment/web") == 1
 
 def test_a_broken_workload_is_named_and_waited_for_once(cluster, apply, monkeypatch):
-    monkeypatch.setattr(running_test, "CHECK_START", 3.0)
+    monkeypatch.setattr(cluster_check, "CHECK_START", 3.0)
     apply([BROKEN])
     for named in (True, False):
         with pytest.raises(Inconclusive) as raised:

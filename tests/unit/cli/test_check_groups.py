@@ -2,7 +2,7 @@
 
 import pytest
 
-from pytest_k8sha.clusters.methods.resilience_verbs import DATABASE_CHECKS
+from pytest_k8sha.api.cluster import DATABASE_CHECKS
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.runs.selection import select
 

@@ -62,9 +62,9 @@ from pytest_k8sha.core.text import plural
 if TYPE_CHECKING:
     from pydantic import BaseModel
 
+    from pytest_k8sha.clusters.chart_spec import ChartSpec
     from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.kube.client import Client
-    from pytest_k8sha.clusters.methods.chart_spec import ChartSpec
     from pytest_k8sha.clusters.providers.base import Progress
     from pytest_k8sha.core.kubernetes.objects import Object
 

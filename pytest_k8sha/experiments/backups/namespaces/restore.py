@@ -58,7 +58,7 @@ def restore(
     cluster.client.discovery.forget()
     destination.prepare(saved, cluster, namespace, cleanup, deadline)
     # The logs of other people's applications stay out of the report.
-    if cluster.note_namespace and content.is_own:
+    if content.is_own:
         cluster.note_namespace(namespace)
 
     # The pods of an operator name images that its custom resources do not.

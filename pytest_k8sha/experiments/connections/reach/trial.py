@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.verbs.conditions import ABSENT, Goal
@@ -32,7 +32,6 @@ from pytest_k8sha.models.tenants.tenant import Tenant
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
-    from pytest_k8sha.clusters.methods.reach_spec import ReachSpec
     from pytest_k8sha.clusters.verbs.references import Reference
     from pytest_k8sha.core.assertions.answers import ReachResult
     from pytest_k8sha.core.kubernetes.objects import Object
@@ -41,6 +40,18 @@ RETRY_TIMEOUT = 10.0
 """Seconds for the network to apply its policies, and for a controller to create an object."""
 ADDON_DELAY = 5.0
 """Seconds for an add-on to apply its policies. Their outcome is unknown, so it cannot be waited for."""
+
+
+@dataclass(frozen=True)
+class ReachSpec:
+    """The arguments of `can_reach`."""
+
+    source: Tenant | Reference
+    target: Reference
+    namespace: str
+    port: int | str
+    timeout: float
+    source_namespace: str = ""
 
 
 def can_reach(cluster: ConnectedCluster, spec: ReachSpec) -> ReachResult:

@@ -32,8 +32,10 @@ class ExperimentScope:
     has_targets: Callable[[ExperimentSpec], bool]
 
     @classmethod
-    def of(cls, cluster: ConnectedCluster, engines: Engines) -> ExperimentScope:
-        """Returns the scope of the running test, once the workloads that it has applied are ready."""
+    def of(
+        cls, cluster: ConnectedCluster, engines: Engines, namespaces: Sequence[str]
+    ) -> ExperimentScope:
+        """Returns the scope of a test that has used these namespaces, itself or through its fixtures."""
 
         def has_targets(experiment: ExperimentSpec) -> bool:
             try:
@@ -41,9 +43,6 @@ class ExperimentScope:
             except Inconclusive, UsageError:
                 return False  # the preflight check reports it, if the experiment runs there
 
-        # Not a member of `RunningTest`, which other plugins may implement as it is.
-        ready_namespaces = getattr(cluster.running_test, "ready_namespaces", None)
-        namespaces = ready_namespaces() if ready_namespaces else []
         used = [name for name in dict.fromkeys(namespaces) if cluster.guard.owns(name)]
         return cls(lambda: cluster.namespace, used, cluster.guard.owns, has_targets)
 

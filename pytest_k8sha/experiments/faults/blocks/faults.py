@@ -58,8 +58,7 @@ LEAST_FLOOD = 0.1
 
 @dataclass
 class WorkloadFaults:
-    """See `pytest_k8sha.clusters.methods.fault_blocks.FaultBlocks`. The nodes at which ``traffic`` enters are
-    spared."""
+    """Injects the faults of `pytest_k8sha.Cluster`. The nodes at which ``traffic`` enters are spared."""
 
     cluster: ConnectedCluster
     traffic: Sequence[Traffic]
@@ -318,7 +317,7 @@ class WorkloadFaults:
     def note_end(self) -> None:
         """Tells the traffic that a fault is about to be undone, so that this does not count as a recovery."""
         for traffic in self.traffic:
-            traffic.users.fault_ends.append(clock.now())
+            traffic.users._fault_ends.append(clock.now())  # noqa: SLF001 - not for tests
 
     def _pods(self, workload: Object) -> list[Object]:
         return eventually(

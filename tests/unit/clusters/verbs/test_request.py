@@ -10,8 +10,8 @@ import pytest
 
 from pytest_k8sha import RequestFailed
 from pytest_k8sha.clusters.kube.streaming.forward import DATA, ERRORS
-from pytest_k8sha.clusters.methods.service_verbs import ServiceVerbs
 from pytest_k8sha.clusters.verbs import http_exchange
+from pytest_k8sha.clusters.verbs.verbs import Verbs
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.wait import eventually
@@ -73,7 +73,7 @@ def verbs(pod, connect):
     target.name = "shop"
     target.client.resource = lambda _, kind: SimpleNamespace(list=lambda _: listed[kind])
 
-    verbs = ServiceVerbs()
+    verbs = Verbs()
     verbs.guard = SimpleNamespace(unread={})
     vars(verbs).update(name="east", require_real_pods=MagicMock(), _target=lambda *_: target)
     return verbs

@@ -7,6 +7,7 @@ from unittest.mock import MagicMock
 
 import pytest
 
+from pytest_k8sha.api.chaos import Chaos, Wanted
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.experiments.faults import experiment, runner
@@ -14,8 +15,6 @@ from pytest_k8sha.experiments.faults.chaos_mesh import build
 from pytest_k8sha.experiments.faults.chaos_mesh.manifest import MeshObject
 from pytest_k8sha.experiments.faults.engine import Candidates, Observation, Target
 from pytest_k8sha.experiments.probes.fault_events import observing
-from pytest_k8sha.plugin.fixture_support.chaos_arguments import Wanted
-from pytest_k8sha.plugin.fixture_support.chaos_fixture import Chaos
 
 FAULT = build.pod_failure(build.Selected("test-1", {"app": "web"}), hold="1s")
 

@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from pytest_k8sha.api.chaos import Chaos, Wanted
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
@@ -17,8 +18,6 @@ from pytest_k8sha.experiments.faults.spec import experiment_spec
 from pytest_k8sha.experiments.probes.availability import Probe, availability
 from pytest_k8sha.experiments.probes.outage import Fault
 from pytest_k8sha.experiments.probes.sample import RequestOutcome, Sample, SampleFile
-from pytest_k8sha.plugin.fixture_support.chaos_arguments import Wanted
-from pytest_k8sha.plugin.fixture_support.chaos_fixture import Chaos
 
 STOP = experiment_spec("stop", "stop", members={"component": "etcd"})
 

@@ -14,7 +14,6 @@ import pytest
 
 import pytest_k8sha
 from pytest_k8sha import Inconclusive, Judge
-from pytest_k8sha.clusters.methods.resilience_verbs import TrafficSpec
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.assertions import blocks
 from pytest_k8sha.core.errors import UsageError
@@ -22,6 +21,7 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.experiments.probes.availability import availability
 from pytest_k8sha.experiments.probes.fault_events import announced
 from pytest_k8sha.experiments.traffic import traffic
+from pytest_k8sha.experiments.traffic.traffic import TrafficSpec
 from pytest_k8sha.plugin.output.objective_lines import objective_lines
 
 pytestmark = pytest.mark.slow

@@ -11,7 +11,7 @@ from pytest_k8sha.experiments.probes.outage import Fault
 from pytest_k8sha.experiments.probes.recovery_watch import RecoveryWatch
 from pytest_k8sha.experiments.probes.sample import RequestOutcome, Sample
 from pytest_k8sha.experiments.traffic.traffic_result import TrafficResult
-from pytest_k8sha.experiments.traffic.users import MeasuredUsers
+from pytest_k8sha.experiments.traffic.users import TrafficStats
 
 
 def result_of(answers: list[str]) -> TrafficResult:
@@ -27,7 +27,7 @@ def result_of(answers: list[str]) -> TrafficResult:
 
     watch = RecoveryWatch(probe, only_blocks=True)
     watch.mark(FaultEvent("east", Fault("east is lost", 1.0, 7.0), loses_cluster=True))
-    return TrafficResult("service/shop", watch, MeasuredUsers("service/shop", 10), "west", Judge())
+    return TrafficResult("service/shop", watch, TrafficStats("service/shop", 10), "west", Judge())
 
 
 def test_recovery_counts_from_the_last_answer_of_the_primary() -> None:

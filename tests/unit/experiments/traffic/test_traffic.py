@@ -12,7 +12,7 @@ from pytest_k8sha.experiments.probes.objective import Objective
 from pytest_k8sha.experiments.probes.outage import Fault, Outage
 from pytest_k8sha.experiments.probes.sample import RequestOutcome, Sample
 from pytest_k8sha.experiments.traffic.traffic_result import TrafficResult
-from pytest_k8sha.experiments.traffic.users import MeasuredUsers
+from pytest_k8sha.experiments.traffic.users import TrafficStats
 
 
 def outage(course: str, broken: str = "") -> Outage:
@@ -25,7 +25,7 @@ def outage(course: str, broken: str = "") -> Outage:
     return Outage(samples, [Fault("a lost zone", 1.5, 1.5)], broken=broken, began=1.0)
 
 
-def end_block(users: MeasuredUsers, samples: Outage) -> None:
+def end_block(users: TrafficStats, samples: Outage) -> None:
     """Ends a block of traffic that has measured these samples, without a report."""
     watch = Mock(events=[], doubt="")
     watch.probe.outage.return_value = samples
@@ -44,7 +44,7 @@ def end_block(users: MeasuredUsers, samples: Outage) -> None:
 )
 def test_incomplete_traffic_has_no_figures(samples: Outage, reason: str) -> None:
     """The end of the block raises, and so does each figure for a test that caught that."""
-    users = MeasuredUsers("service/shop", 20)
+    users = TrafficStats("service/shop", 20)
     with pytest.raises(Inconclusive, match=reason):
         end_block(users, samples)
     with pytest.raises(Inconclusive, match=reason):
@@ -65,7 +65,7 @@ def test_incomplete_traffic_has_no_figures(samples: Outage, reason: str) -> None
 )
 def test_incomplete_traffic_meets_no_objective(samples: Outage, objective: str) -> None:
     """An outage that misses the objective may lie in the time without requests."""
-    users = MeasuredUsers("service/shop", 20)
+    users = TrafficStats("service/shop", 20)
     with pytest.raises(Inconclusive):
         end_block(users, replace(samples, objective=Objective.parse(objective)))
     with pytest.raises(Inconclusive):
@@ -74,7 +74,7 @@ def test_incomplete_traffic_meets_no_objective(samples: Outage, objective: str) 
 
 def test_a_gap_that_the_objective_allows_as_downtime_passes() -> None:
     """The objective holds even if the service was down throughout the gap. The count of failures is still unknown."""
-    users = MeasuredUsers("service/shop", 20)
+    users = TrafficStats("service/shop", 20)
     samples = outage("." * 200 + "?" * 21 + "." * 200)
     end_block(users, replace(samples, objective=Objective.parse("downtime <= 2s")))
     with pytest.raises(Inconclusive):
@@ -83,10 +83,10 @@ def test_a_gap_that_the_objective_allows_as_downtime_passes() -> None:
 
 def test_failures_are_counted_and_described() -> None:
     """Only after the block: before its end, requests that will fail are under way."""
-    users = MeasuredUsers("service/shop", 20)
+    users = TrafficStats("service/shop", 20)
     with pytest.raises(UsageError, match="after the with block"):
         _ = users.failed
-    users.conclude(outage("." * 20 + "x.x?" + "." * 20))
+    users._conclude(outage("." * 20 + "x.x?" + "." * 20))
     assert (users.failed, users.sent) == (2, 43)
     assert repr(users) == "<2 of 43 requests to service/shop failed from 1.0 s to 1.1 s: 2 refused>"
 
@@ -94,7 +94,7 @@ def test_failures_are_counted_and_described() -> None:
 @pytest.mark.parametrize(("taken_back", "bounded"), [(2.5, False), (4.5, True)])
 def test_an_outage_that_the_test_ended_has_no_length(taken_back: float, bounded: bool) -> None:
     """A service with all its pods in the lost zone must not pass because the zone came back soon."""
-    users = MeasuredUsers("service/shop", 20)
-    users.fault_ends.append(taken_back)
-    users.conclude(outage("." * 20 + "x" * 20 + "." * 60))
+    users = TrafficStats("service/shop", 20)
+    users._fault_ends.append(taken_back)
+    users._conclude(outage("." * 20 + "x" * 20 + "." * 60))
     assert (users.recovery < 90, users.downtime < 90) == (bounded, bounded)

@@ -26,7 +26,7 @@ from pytest_k8sha.experiments.writes.data_loss.ledger import Ledger
 from pytest_k8sha.experiments.writes.data_loss.writer import LedgerWriter
 from pytest_k8sha.experiments.writes.data_loss.writes import WriteOutcome
 from pytest_k8sha.experiments.writes.functions import Entries, FunctionStore, require_function
-from pytest_k8sha.experiments.writes.result import MeasuredWrites
+from pytest_k8sha.experiments.writes.result import Writes
 from pytest_k8sha.experiments.writes.store import StoreUnavailable
 
 
@@ -92,14 +92,14 @@ class Pair:
 
     def writes(
         self, write: Any = Site.write, read: Any = Site.read, standby: bool = True, **options: Any
-    ) -> MeasuredWrites:
+    ) -> Writes:
         entries = Entries()
         east = FunctionStore(self.east, write, read, entries)
         west = FunctionStore(self.west, write, read, entries) if standby else None
         setup = continuous.WritesSetup(east, west, self, lambda: None, self.freeze)
 
         options = {"objective": None, "rate": 200, "timeout": 1.0} | options
-        return MeasuredWrites(nullcontext(setup), self.judge, **options)
+        return Writes(nullcontext(setup), self.judge, **options)
 
     def running(self) -> nullcontext[None]:
         """With `crashes` and `doubt`, stands for the watch of the faults."""
@@ -111,7 +111,7 @@ class Pair:
     def doubt(self, subject: str) -> str:
         return "" if self.is_reached else f"nothing has reached {subject}"
 
-    def fail_over(self, writes: MeasuredWrites) -> MeasuredWrites:
+    def fail_over(self, writes: Writes) -> Writes:
         with writes, self.east.lost():
             self.west.is_writable = True
         return writes

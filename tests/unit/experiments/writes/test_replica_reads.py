@@ -8,14 +8,14 @@ from unittest.mock import MagicMock
 
 import pytest
 
-from pytest_k8sha.clusters.methods.service_verbs import ServiceVerbs
 from pytest_k8sha.clusters.verbs.http_exchange import HttpExchange
 from pytest_k8sha.clusters.verbs.http_messages import Response
+from pytest_k8sha.clusters.verbs.verbs import Verbs
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.experiments.probes.fault_events import announced
 from pytest_k8sha.experiments.writes import continuous
 from pytest_k8sha.experiments.writes.functions import Entries, FunctionStore
-from pytest_k8sha.experiments.writes.result import MeasuredWrites
+from pytest_k8sha.experiments.writes.result import Writes
 
 PORTS = [{"port": 80, "targetPort": 8080}]
 TARGETS = {
@@ -55,7 +55,7 @@ def restart_second_pod(monkeypatch):
         pods = [pod("first", True), pod("second", is_second_ready)]
         name = MagicMock(get=lambda: obj)
         name.client.resource = lambda *_: SimpleNamespace(list=lambda _: pods)
-        cluster = ServiceVerbs()
+        cluster = Verbs()
         cluster.guard = SimpleNamespace(unread={})
         vars(cluster).update(name="east", require_real_pods=MagicMock(), _target=lambda *_: name)
 
@@ -69,7 +69,7 @@ def restart_second_pod(monkeypatch):
         store = FunctionStore(cluster, write, lambda cluster: data(cluster).copy(), Entries())
         watch = SimpleNamespace(running=nullcontext, doubt=lambda _: "")
         setup = continuous.WritesSetup(store, None, watch, lambda: None)
-        writes = MeasuredWrites(nullcontext(setup), Judge(), objective=None, rate=50, timeout=3.0)
+        writes = Writes(nullcontext(setup), Judge(), objective=None, rate=50, timeout=3.0)
         with writes, announced("east", "restart", lasts=False) as event:
             event.injected()
 

@@ -9,7 +9,7 @@ from unittest.mock import MagicMock
 import pytest
 
 from pytest_k8sha.clusters import spec
-from pytest_k8sha.clusters.methods.chart_spec import ChartSpec
+from pytest_k8sha.clusters.chart_spec import ChartSpec
 from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.experiments.faults.chaos_mesh import install

@@ -6,13 +6,13 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.api.cluster import Cluster
+from pytest_k8sha.clusters.cluster import ConnectedCluster
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.model import nonce
-from pytest_k8sha.experiments.databases import operators, selection, write_store
+from pytest_k8sha.experiments.databases import selection, write_store
 from pytest_k8sha.experiments.faults.blocks.lost_cluster import briefly_frozen, can_freeze
 from pytest_k8sha.experiments.probes.fault_scope.watch import FaultWatch
 from pytest_k8sha.experiments.traffic.applied_workloads import await_ready, is_custom
@@ -21,25 +21,34 @@ from pytest_k8sha.experiments.writes.continuous import WritesSetup
 from pytest_k8sha.experiments.writes.functions import Entries, FunctionStore, require_function
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.methods.write_verbs import WritesSpec
     from pytest_k8sha.experiments.databases.database import Database
-    from pytest_k8sha.plugin.session import Session
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
+
+
+@dataclass(frozen=True)
+class WritesSpec:
+    """The arguments of `Cluster.writes` that describe the stores."""
+
+    write: Any
+    read: Any
+    namespace: str
+    standby: Any
+    timeout: float
 
 
 @dataclass
 class WriteStores:
     """Raises `UsageError` for invalid arguments. ``namespaces`` returns those that the test uses on ``cluster``."""
 
-    session: Session
-    cluster: Cluster
+    cluster: ConnectedCluster
     spec: WritesSpec
     namespaces: Callable[[], Sequence[str]]
+    databases_in: Callable[[ConnectedCluster, str], list[Database]]
 
     def __post_init__(self) -> None:
         spec = self.spec
-        if spec.standby is not None and not isinstance(spec.standby, Cluster):
+        if spec.standby is not None and not isinstance(spec.standby, ConnectedCluster):
             remedy = 'pass one of the fleet, such as fleet["west"]'
             raise UsageError("the standby is no cluster", value=spec.standby, remedy=remedy)
         if spec.standby is self.cluster:
@@ -106,7 +115,7 @@ class WriteStores:
         watch = FaultWatch(self.cluster, members)
         return WritesSetup(primary, standby, watch, partial(self._await_changes, watch))
 
-    def _find_database(self, cluster: Cluster) -> Database:
+    def _find_database(self, cluster: ConnectedCluster) -> Database:
         cluster.require_real_pods("writes")
         obj = cluster.get(self.spec.write, self.spec.namespace)
         if not obj["metadata"].get("namespace"):
@@ -114,12 +123,7 @@ class WriteStores:
         if is_custom(obj):
             selection.await_pods(cluster, obj)
 
-        config = self.session.config
-        answers = config.hook.pytest_k8sha_stateful_plugs(config=config)
-        plugins = [operator for answer in answers for operator in answer]
-        entries = self.session.restore_plan(cluster).databases
-
-        databases = operators.discover(cluster, [obj["metadata"]["namespace"]], entries, plugins)
+        databases = self.databases_in(cluster, obj["metadata"]["namespace"])
         return selection.database_of(cluster, obj, databases)
 
     def _await_changes(self, watch: FaultWatch) -> None:

@@ -1,18 +1,12 @@
-"""Implements the fixture `chaos`.
-
-Not called ``chaos``: a module of that name would take the fixture's place in the package.
-"""
+"""`Chaos`, which runs experiment files in a test: the value of the fixture `chaos`, and of `Cluster.chaos`."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass, field
-from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
-
-import pytest
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.assertions.blocks import must_enter
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, UsageError
@@ -28,16 +22,12 @@ from pytest_k8sha.experiments.faults.variables import filled_texts
 from pytest_k8sha.experiments.probes.availability import Probe
 from pytest_k8sha.experiments.probes.fault_events import announced, observers
 from pytest_k8sha.experiments.probes.objective import Objective
-from pytest_k8sha.experiments.traffic.users import MeasuredUsers
-from pytest_k8sha.plugin import session as sessions
-from pytest_k8sha.plugin.fixture_support import chaos_arguments
-from pytest_k8sha.plugin.fixture_support.chaos_arguments import Wanted
-from pytest_k8sha.plugin.item_state import case_of
+from pytest_k8sha.experiments.traffic.users import TrafficStats
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
-    from pytest_k8sha.clusters.methods.resilience_verbs import TrafficStats
     from pytest_k8sha.core.verdicts.judge import Judge
+    from pytest_k8sha.experiments.faults.abort import Abort
     from pytest_k8sha.experiments.faults.engines.registry import Engines
     from pytest_k8sha.experiments.faults.experiment import Experiment, Report
 
@@ -46,25 +36,61 @@ __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 Source = str | Path | ExperimentSpec
 
 
+@dataclass(frozen=True)
+class Wanted:
+    """The arguments of a test's marker."""
+
+    orders: tuple[ExperimentSpec, ...]
+    objective: str | None
+    abort: Abort | None
+    paths: tuple[Path, ...] = ()
+    """The files of ``orders``. They are read again once the test's namespace is known."""
+
+
 @dataclass
 class ChaosState:
     """What one attempt of a test has asked for and done, on all its clusters."""
 
     wanted: Wanted
+    engines: Engines
+    compare: bool
+    """Whether the traffic is also measured without the fault."""
+    folders: Sequence[Path]
+    """Where a relative path is looked up."""
+    has_fixture: bool
+    may_skip: bool
+    """Whether a fault that cannot be injected skips the test, as it skips a check."""
+    mark_judged: Callable[[], None]
+    """Makes the verdict of an ordinary test follow from its findings, and from the type of its error."""
+    is_under_fault: bool = False
+    """Whether the marker's experiment runs around the test function."""
     injected: set[str] = field(default_factory=set)
     """The names of the experiments whose effect was measured."""
     by_cluster: dict[str, Chaos] = field(default_factory=dict)
 
+    @property
+    def is_requested(self) -> bool:
+        """Whether the test has the fixture `chaos`, or the marker."""
+        return self.has_fixture or bool(self.wanted.paths)
 
-_STATE = pytest.StashKey[ChaosState]()
+    @property
+    def pending(self) -> list[str]:
+        """The names of the marker's experiments that have not run."""
+        return [order.name for order in self.wanted.orders if order.name not in self.injected]
+
+    def on(self, cluster: Cluster, judge: Judge) -> Chaos:
+        """Returns what runs the experiments on one cluster."""
+        if cluster.name not in self.by_cluster:
+            self.by_cluster[cluster.name] = Chaos(
+                cluster, self.wanted, judge, self.engines, compare=self.compare, _state=self
+            )
+        return self.by_cluster[cluster.name]
 
 
-def state_of(item: pytest.Item) -> ChaosState:
-    """Returns the state of a test. It is forgotten at its teardown, since a plugin may run the test again."""
-    if _STATE not in item.stash:
-        item.stash[_STATE] = ChaosState(chaos_arguments.read(item) or Wanted((), None, None))
-        item.addfinalizer(partial(item.stash.__delitem__, _STATE))
-    return item.stash[_STATE]
+def resolve_path(folders: Sequence[Path], name: str | Path) -> Path:
+    """Returns the path in the first folder that has the file, or else in the last one."""
+    paths = [folder / name for folder in folders]
+    return next(filter(Path.exists, paths), paths[-1])
 
 
 def running_probes() -> list[Probe]:
@@ -117,14 +143,13 @@ class Chaos:
         engines: Engines,
         *,
         compare: bool,
-        _item: Any = None,
+        _state: ChaosState | None = None,
     ) -> None:
         self.cluster = cluster
         self.requested = requested
         self._judge = judge
         self._compare = compare
-        self._item = _item
-        self._case = case_of(_item) if _item else None
+        self._state = _state
         self._trial = Trial(cluster, requested.orders, requested.abort, engines=engines)
 
     @property
@@ -220,8 +245,8 @@ class Chaos:
             announced(self.cluster.name, f"{experiment.name}: {experiment.title}") as event,
             self._trial.running(open_ended, probe, self._judge, event.fault) as live,
         ):
-            if self._item:
-                state_of(self._item).injected.add(experiment.name)
+            if self._state:
+                self._state.injected.add(experiment.name)
 
             event.lasts = live.lasts
             event.is_block = is_block
@@ -247,11 +272,10 @@ class Chaos:
             )
             raise NoTargets(self.reports[-1].name, error.reasons, remedy=remedy) from None
         except NotEvaluated as error:
-            if self._case is None or self._case.spec is not None:
+            if self._state is None or self._state.may_skip:
                 raise
-            self._case.judged = (
-                True  # otherwise every error of an ordinary test counts as a failure
-            )
+            # Otherwise every error of an ordinary test counts as a failure.
+            self._state.mark_judged()
             raise Inconclusive(str(error)) from None
 
     @contextmanager
@@ -267,8 +291,8 @@ class Chaos:
         baseline = None
         if self._compare and probe:
             baseline = control(probe, self._trial.control_seconds, self._judge)
-        if self._case and (own_probe or baseline):
-            self._case.judged = True  # both give findings, and raise nothing
+        if self._state and (own_probe or baseline):
+            self._state.mark_judged()  # both give findings, and raise nothing
 
         with self._trial.judging(own_probe, self._judge):
             yield probe
@@ -316,14 +340,15 @@ class Chaos:
         self, sources: Sequence[Source], namespace: str, variables: Mapping[str, object]
     ) -> list[ExperimentSpec]:
         """Returns the given experiments, or else those of the marker, in the namespaces in which they will run."""
-        has_fixture = "chaos" in getattr(self._item, "fixturenames", ())
+        has_fixture = self._state is not None and self._state.has_fixture
         may_stay = has_fixture and not sources and not namespace
         sources = sources or self.requested.paths or self.requested.orders
         if not sources:
             raise UsageError("no experiment is given", remedy='chaos.run("pod-kill.yaml")')
 
+        folders = self._state.folders if self._state else [Path()]
         paths = {
-            source: chaos_arguments.resolve_path(self._item, source)
+            source: resolve_path(folders, source)
             for source in sources
             if not isinstance(source, ExperimentSpec)
         }
@@ -331,7 +356,10 @@ class Chaos:
             list(paths.values()), variables, lambda: namespace or self.cluster.namespace
         )
         loaded = {path: files.load_for_test({path: text}) for path, text in texts.items()}
-        scope = ExperimentScope.of(self.cluster, self._trial.engines)
+
+        test = self.cluster.running_test
+        used = test.ready_namespaces(self.cluster) if test else []
+        scope = ExperimentScope.of(self.cluster, self._trial.engines, used)
 
         experiments = []
         for source in sources:
@@ -358,16 +386,15 @@ class Chaos:
             )
 
     def _say(self, text: str) -> None:
-        session = sessions.of(self._item.config) if self._item else None
-        if session:
-            session.progress.say(f"{self.cluster.name}: {text}")
+        if self.cluster.running_test:
+            self.cluster.running_test.say(f"{self.cluster.name}: {text}")
 
 
 def _split_arguments(first: object, others: Sequence[object]) -> tuple[Probe | None, list[Source]]:
     """Returns the probe and the experiments among the arguments of `Chaos.run`."""
     probe = first if isinstance(first, Probe) else None
     # Running traffic learns of each fault anyway.
-    is_source = first is not None and not isinstance(first, Probe | MeasuredUsers)
+    is_source = first is not None and not isinstance(first, Probe | TrafficStats)
 
     sources: list[Source] = []
     for argument in [first, *others] if is_source else others:
@@ -379,15 +406,3 @@ def _split_arguments(first: object, others: Sequence[object]) -> tuple[Probe | N
             )
         sources.append(argument)
     return probe, sources
-
-
-def chaos_of(
-    item: Any, cluster: Cluster, judge: Judge, engines: Engines, *, compare: bool
-) -> Chaos:
-    """Returns the fixture's value. A test that runs no experiment has no subject, and is therefore inconclusive."""
-    state = state_of(item)
-    if cluster.name not in state.by_cluster:
-        state.by_cluster[cluster.name] = Chaos(
-            cluster, state.wanted, judge, engines, compare=compare, _item=item
-        )
-    return state.by_cluster[cluster.name]

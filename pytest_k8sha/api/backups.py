@@ -1,28 +1,26 @@
-"""Connects backups to the running test: their lifetime, their report, and the rule that each must be restored."""
+"""The backups of tests: their lifetime, their report, and the rule that each must be restored."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.methods.backup_verbs import NamespaceBackup
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.assertions import blocks
 from pytest_k8sha.core.errors import ImpactRefused, Inconclusive, K8shaError, UsageError
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted
 from pytest_k8sha.core.verdicts.judge import add_table_rows
-from pytest_k8sha.plugin.item_state import judge_of
+from pytest_k8sha.experiments.backups.namespaces.backup import back_up
+from pytest_k8sha.experiments.backups.namespaces.content import list_objects
+from pytest_k8sha.experiments.backups.namespaces.restore import restore
 
 if TYPE_CHECKING:
-    import pytest
-
     from pytest_k8sha.api.cluster import Cluster
-    from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.api.running_test import RunningTest
     from pytest_k8sha.experiments.backups.namespaces.method import SavedNamespace
-    from pytest_k8sha.plugin.session import Session
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 
@@ -30,8 +28,31 @@ RESTORES = "restores"
 WARNINGS = "what the restores do not cover"
 
 
+@dataclass(frozen=True)
+class NamespaceBackup:
+    """The result of `Cluster.backup`::
+
+        backup = cluster.backup()
+        assert not backup.not_saved
+        fleet["west"].restore(backup)
+
+    It can be restored until the test or the fixture that created it ends.
+    """
+
+    name: str
+    namespace: str
+    method: str
+    """``velero`` or ``copy``."""
+    claims: tuple[str, ...]
+    """The PersistentVolumeClaims whose data it holds. A claim without a file is not among them."""
+    not_saved: Mapping[str, str]
+    """The volumes whose data it does not hold, each with the reason."""
+
+
 @dataclass
-class _OpenBackup:
+class OpenBackup:
+    """A backup that can still be restored."""
+
     saved: SavedNamespace
     is_of_default_namespace: bool
     outlives_test: bool
@@ -47,63 +68,13 @@ class _OpenBackup:
 
 
 @dataclass
-class OpenBackups:
-    """The backups that can be restored, on all clusters. ``item`` returns the running test, and ``request`` the request
-    of that test or of the wider-scoped fixture that is being set up."""
-
-    session: Session
-    item: Callable[[], Any]
-    request: Callable[[], pytest.FixtureRequest]
-    by_name: dict[str, _OpenBackup] = field(default_factory=dict)
-
-    def attach(self, cluster: Cluster) -> None:
-        cluster._backups_of_tests = ClusterBackups(cluster, self)  # noqa: SLF001 - not part of the API
-
-    def add(self, saved: SavedNamespace, *, is_of_default_namespace: bool) -> _OpenBackup:
-        """Keeps a backup until its test or fixture ends."""
-        request = self.request()
-        backup = _OpenBackup(saved, is_of_default_namespace, request.scope != "function")
-        self.by_name[saved.name] = backup
-        earlier_failures = request.session.testsfailed
-
-        def close() -> None:
-            del self.by_name[saved.name]
-            # A test that has failed may not have reached its restore.
-            if backup.outlives_test and request.session.testsfailed == earlier_failures:
-                backup.require_restored()
-
-        request.addfinalizer(close)
-        return backup
-
-    def find(self, backup: object) -> _OpenBackup:
-        if not isinstance(backup, NamespaceBackup):
-            problem = "restore takes the result of cluster.backup(), and got another type"
-            raise UsageError(problem, value=type(backup).__name__)
-
-        if backup.name not in self.by_name:
-            raise UsageError(
-                f"the backup {backup.name} was deleted with the test that created it",
-                remedy="create it in this test, or in a fixture with a wider scope",
-            )
-        return self.by_name[backup.name]
-
-    def require_restored(self) -> None:
-        """Raises `UsageError` if the running test has not restored one of its backups."""
-        for backup in self.by_name.values():
-            if not backup.outlives_test:
-                backup.require_restored()
-
-
-@dataclass
 class ClusterBackups:
-    """Implements the methods of `BackupVerbs` for one cluster."""
+    """Backs up and restores the namespaces of one cluster for a test."""
 
+    test: RunningTest
     cluster: Cluster
-    backups: OpenBackups
 
     def backup(self, namespace: str, method: str, timeout: float) -> NamespaceBackup:
-        from pytest_k8sha.experiments.backups.namespaces.backup import back_up
-
         cluster = self.cluster
         namespace = namespace or cluster.namespace
         is_default = cluster.guard.owns(namespace) and namespace == cluster.namespace
@@ -111,24 +82,49 @@ class ClusterBackups:
 
         cleanup = self._cleanup(f"the backup of namespace {namespace}")
         saved = back_up(cluster, namespace, method, cleanup, clock.Deadline(timeout))
-        opened = self.backups.add(saved, is_of_default_namespace=is_default)
+        opened = self._open(saved, is_of_default_namespace=is_default)
 
         # This runs before the callbacks that delete the backup.
-        session = self.backups.request().session
-        cleanup.callback(self._keep_if_needed, opened, session, session.testsfailed)
+        cleanup.callback(self._keep_if_needed, opened, self.test.failed_tests)
 
         claims = saved.claims_with_data
         return NamespaceBackup(saved.name, namespace, saved.method, claims, saved.not_saved)
 
-    def _keep_if_needed(
-        self, opened: _OpenBackup, session: pytest.Session, earlier_failures: int
-    ) -> None:
+    def _open(self, saved: SavedNamespace, *, is_of_default_namespace: bool) -> OpenBackup:
+        """Keeps a backup until its test or fixture ends."""
+        test = self.test
+        backup = OpenBackup(saved, is_of_default_namespace, test.scope.scope != "function")
+        test.backups[saved.name] = backup
+        earlier_failures = test.failed_tests
+
+        def close() -> None:
+            del test.backups[saved.name]
+            # A test that has failed may not have reached its restore.
+            if backup.outlives_test and test.failed_tests == earlier_failures:
+                backup.require_restored()
+
+        test.scope.addfinalizer(close)
+        return backup
+
+    def _find(self, backup: object) -> OpenBackup:
+        if not isinstance(backup, NamespaceBackup):
+            problem = "restore takes the result of cluster.backup(), and got another type"
+            raise UsageError(problem, value=type(backup).__name__)
+
+        if backup.name not in self.test.backups:
+            raise UsageError(
+                f"the backup {backup.name} was deleted with the test that created it",
+                remedy="create it in this test, or in a fixture with a wider scope",
+            )
+        return self.test.backups[backup.name]
+
+    def _keep_if_needed(self, opened: OpenBackup, earlier_failures: int) -> None:
         saved = opened.saved
         if opened.has_failed_restore:
             reason = "its restore failed"
         elif saved.content.is_own:
             return
-        elif not opened.is_restored or session.testsfailed > earlier_failures:
+        elif not opened.is_restored or self.test.failed_tests > earlier_failures:
             reason = "no test has shown that it restores"
         elif not self._has_original(saved):
             reason = "the original may be gone"
@@ -138,12 +134,10 @@ class ClusterBackups:
         what = f"the backup {saved.name} of namespace {saved.content.namespace}"
         whereabouts = saved.keep()
         line = f"{self.cluster.name}: {what} is kept, because {reason}: {whereabouts}"
-        self.backups.session.progress.warn(line)
+        self.test.warn(line)
 
     def _has_original(self, saved: SavedNamespace) -> bool:
         """Whether the namespace of a backup still has the objects that were saved."""
-        from pytest_k8sha.experiments.backups.namespaces.content import list_objects
-
         content = saved.content
         try:
             live = list_objects(self.cluster, content.namespace)
@@ -162,10 +156,8 @@ class ClusterBackups:
         isolated: bool,
         allow_kinds: Sequence[str],
     ) -> str:
-        from pytest_k8sha.experiments.backups.namespaces.restore import restore
-
         cluster = self.cluster
-        opened = self.backups.find(backup)
+        opened = self._find(backup)
         opened.is_restored = True
         saved = opened.saved
         if not namespace:
@@ -217,7 +209,7 @@ class ClusterBackups:
 
         # The restore of a wider-scoped fixture may be meant for a later test.
         has_volumes = saved.content.bound_claims or backup.not_saved
-        if has_volumes and self.backups.request().scope == "function":
+        if has_volumes and self.test.scope.scope == "function":
             # Without claims, the restored data is in the objects.
             in_objects = frozenset(() if saved.content.bound_claims else ("configmaps", "secrets"))
             cluster.guard.unread[namespace] = in_objects
@@ -233,29 +225,17 @@ class ClusterBackups:
                 "the path of a health probe does not count",
             )
 
-    def fill(self, pod: Object, path: str, container: str, size: str | int) -> str:
-        from pytest_k8sha.experiments.backups.volumes.pod_directory import PodDirectory
-
-        directory = PodDirectory(self.cluster, pod, path, container)
-        directory.fill(size)
-        return directory.checksum()
-
-    def checksum(self, pod: Object, path: str, container: str) -> str:
-        from pytest_k8sha.experiments.backups.volumes.pod_directory import PodDirectory
-
-        return PodDirectory(self.cluster, pod, path, container).checksum()
-
     def _cleanup(self, what: str) -> ExitStack:
         """Returns a stack that is closed when the test or the fixture ends."""
         stack = ExitStack()
-        self.backups.request().addfinalizer(partial(self._close, stack, what))
+        self.test.scope.addfinalizer(partial(self._close, stack, what))
         return stack
 
     def _close(self, stack: ExitStack, what: str) -> None:
         try:
             stack.close()
         except K8shaError as error:
-            self.backups.session.leave(what, self.cluster.name, error)
+            self.test.leave(what, self.cluster, error)
 
     def _warn(self, reasons: Mapping[str, str]) -> None:
         for subject, reason in reasons.items():
@@ -263,13 +243,11 @@ class ClusterBackups:
             self._add_row(WARNINGS, {"subject": subject, "reason": reason})
 
     def _say(self, text: str) -> None:
-        line = f"{self.cluster.name}: {text}"
-        self.backups.session.progress.say(line)
         # A failure shows it too, since a volume that was not saved may be the cause.
-        self.backups.item().add_report_section("call", "k8sha restore", line)
+        self.test.say(f"{self.cluster.name}: {text}", section="k8sha restore")
 
     def _add_row(self, table: str, row: dict[str, Any]) -> None:
-        add_table_rows(judge_of(self.backups.item()), table, [row])
+        add_table_rows(self.test.judge, table, [row])
 
 
 def _require_data(saved: SavedNamespace) -> None:
