@@ -6,19 +6,17 @@ The client's guard labels each pod and records it in the journal before it is cr
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.verbs.failures import in_crash_loop, is_image_refused
 from pytest_k8sha.core.errors import K8shaError, WaitTimeout
-from pytest_k8sha.core.kubernetes.conditions import conditions_of, is_ready
-from pytest_k8sha.core.kubernetes.objects import is_being_deleted, name_of, value_at
+from pytest_k8sha.core.kubernetes import pod_diagnosis
+from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted, name_of
+from pytest_k8sha.core.kubernetes.pod_diagnosis import Cause, Diagnosis
 from pytest_k8sha.core.kubernetes.pod_status import (
-    IMAGE_ERRORS,
-    container_states,
     container_statuses,
-    waiting_reason,
 )
 from pytest_k8sha.core.wait import eventually
 
@@ -194,38 +192,33 @@ def _wait(
         raise
 
 
-def start_failure(pod: Mapping[str, Any]) -> str:
+def start_failure(pod: Object) -> str:
     """Returns the kubelet's reason why the pod cannot start; empty while it still may."""
-    for status in container_statuses(pod):
-        waiting = value_at(status, "state.waiting") or {}
-        reason = waiting.get("reason")
-        message = waiting.get("message", "")
-        if reason == "CreateContainerError":
-            return f"{reason}: {message}"
-        if reason in IMAGE_ERRORS and is_image_refused(reason, message, status.get("image", "")):
-            return f"{reason}: {message}"
-        if in_crash_loop(status):
-            ended = value_at(status, "lastState.terminated") or {}
-            return f"it ends with code {ended.get('exitCode')}: {ended.get('message') or ended.get('reason', '')}"
+    for failure in _container_failures(pod):
+        # A helper depends on no other pod, so waiting does not end its crashes.
+        keeps_failing = failure.reason in {"CrashLoopBackOff", "CreateContainerError"}
+        if keeps_failing or (failure.cause is Cause.IMAGE and failure.timeout == 0):
+            return _describe(failure)
     return ""
 
 
-def _image_error(pod: Mapping[str, Any]) -> str:
+def _image_error(pod: Object) -> str:
     """Returns the kubelet's reason why the pod has no image so far; empty if no pull has failed."""
-    for waiting in container_states(pod, "waiting"):
-        if waiting.get("reason") in IMAGE_ERRORS:
-            return f"{waiting['reason']}: {waiting.get('message', '')}"
+    for failure in _container_failures(pod):
+        if failure.cause is Cause.IMAGE:
+            return _describe(failure)
     return ""
 
 
-def status_summary(pod: Mapping[str, Any]) -> str:
-    """Returns the pod's phase and the messages of its conditions that are not true, in at most 300 characters."""
-    status = pod.get("status") or {}
-    messages = [c.get("message", "") for c in conditions_of(pod) if c.get("status") != "True"]
-    return "; ".join(filter(None, [status.get("phase", ""), *messages]))[:300]
+def _container_failures(pod: Object) -> Iterator[Diagnosis]:
+    failures = (pod_diagnosis.of_container(pod, status) for status in container_statuses(pod))
+    return filter(None, failures)
 
 
-def explain(pod: Mapping[str, Any]) -> str:
-    """Returns why a pod is not ready: its `status_summary`, and what the kubelet reports of the pod or a container."""
-    reason = start_failure(pod) or waiting_reason(pod) or value_at(pod, "status.message")
-    return "; ".join(filter(None, [status_summary(pod), reason]))
+def explain(pod: Object) -> str:
+    """Returns why a pod is not ready, without its name."""
+    return _describe(pod_diagnosis.diagnose(pod))
+
+
+def _describe(diagnosis: Diagnosis) -> str:
+    return ": ".join(filter(None, [diagnosis.reason, diagnosis.own_message]))

@@ -89,9 +89,7 @@ def await_ready(
     """Returns the pods once all are ready. Raises `NotEvaluated`, naming the image, if one cannot start."""
 
     def not_ready(_: WaitTimeout, latest: list[Manifest]) -> NotEvaluated:
-        waiting = [
-            f"{name_of(pod)} ({_image(pod)}: {helper_pods.status_summary(pod)})" for pod in latest
-        ]
+        waiting = [f"{name_of(pod)} ({_image(pod)}: {helper_pods.explain(pod)})" for pod in latest]
         return NotEvaluated(f"pods of the probe image were not ready: {'; '.join(waiting)}")
 
     return helper_pods.wait_for(

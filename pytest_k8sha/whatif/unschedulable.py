@@ -7,6 +7,7 @@ from collections.abc import Set as AbstractSet
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes import node_affinity
+from pytest_k8sha.core.kubernetes.pod_diagnosis import without_preemption
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.whatif.outcomes import CAPACITY, Cause
 
@@ -36,7 +37,7 @@ def explain(source: Source, replica: Replica, message: str, unavailable: Abstrac
     The scheduler names only the first filter that failed on each node, so it may report a lack of CPU for a pod whose
     volume is out of reach. Such causes are therefore looked up first.
     """
-    message = message.partition(" preemption:")[0]
+    message = without_preemption(message)
     if "persistentvolumeclaim" in message.lower():
         detail = message.partition(": ")[2].rstrip(".")
         return Cause("unschedulable", f"the scheduler reports: {detail}")

@@ -8,17 +8,19 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.checks.availability import control_sets
-from pytest_k8sha.clusters.verbs import container_logs, failures
-from pytest_k8sha.clusters.verbs.failures import Failure
+from pytest_k8sha.clusters.verbs import container_logs
 from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.finding import Subject
+from pytest_k8sha.core.kubernetes import pod_diagnosis
 from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.owners import controller
+from pytest_k8sha.core.kubernetes.pod_diagnosis import Diagnosis
 from pytest_k8sha.core.kubernetes.pod_status import (
     CANNOT_START,
     all_container_statuses,
     is_terminated,
+    last_termination,
 )
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.models.diagnosis.pods import restart_remedy
@@ -80,7 +82,7 @@ def _desired_pods(workload: Workload) -> int:
     return int(value_at(workload.obj, "status.desiredNumberScheduled") or 0)
 
 
-def failure_of(inventory: Inventory, workload: Workload) -> Failure | None:
+def failure_of(inventory: Inventory, workload: Workload) -> Diagnosis | None:
     """Returns why a workload lacks replicas, or None if it has them all or its pods may still be starting."""
     pods = inventory.pods_of(workload)
     live_pods = [pod for pod in pods if not is_terminated(pod)]
@@ -99,73 +101,61 @@ def failure_of(inventory: Inventory, workload: Workload) -> Failure | None:
                 return failure
 
     if len(pods) < desired:
-        return _redacted(_creation_failure(inventory, workload, pods))
+        return _creation_failure(inventory, workload, pods)
     return None
-
-
-def _redacted(failure: Failure | None) -> Failure | None:
-    """Returns the failure with a redacted message.
-
-    The kubelet and admission may quote a command or a variable. The scheduler names only resources
-    and taints.
-    """
-    if failure is None or failure.reason == "Unschedulable":
-        return failure
-    return replace(failure, message=redact_text(failure.message))
 
 
 def _creation_failure(
     inventory: Inventory, workload: Workload, pods: list[Object]
-) -> Failure | None:
+) -> Diagnosis | None:
     """Returns why pods cannot be created. A Deployment copies the condition of its ReplicaSet; other kinds may not."""
     objects = [workload.obj]
     if not workload.builtin:
         objects += [r for r in inventory.replica_sets if controller(r).get("uid") == workload.uid]
 
     for obj in objects:
-        failure = failures.of_creation(obj, pods, [], [])
+        failure = pod_diagnosis.of_creation(obj, pods)
         if failure:
             return failure
     return None
 
 
-def _crash_loop_failure(pod: Object) -> Failure | None:
+def _crash_loop_failure(pod: Object) -> Diagnosis | None:
     """Returns the failure of a crash-looping container, if any. Between two starts the kubelet reports a container as
     terminated or waiting. The reason Unknown means that the node was restarted."""
-    name = pod["metadata"]["name"]
     for container in all_container_statuses(pod):
-        state = container.get("state") or {}
-        last = state.get("terminated") or (container.get("lastState") or {}).get("terminated")
-        down = "running" not in state and not container.get("ready")
+        last = last_termination(container)
+        down = "running" not in (container.get("state") or {}) and not container.get("ready")
         restarts = container.get("restartCount", 0)
         if down and last and last.get("reason") != "Unknown" and restarts >= CRASH_LOOP_RESTARTS:
-            message = f"exited with exit code {last.get('exitCode')} ({last.get('reason')})"
-            remedy = restart_remedy(pod, container, last)
-            subject = f"pod {name}, container {container['name']}"
-            return Failure(
-                subject, "CrashLoopBackOff", message, remedy, pod=name, container=container["name"]
-            )
+            crash = pod_diagnosis.of_crash(pod, container)
+            # The log follows in the finding, and only if its secrets can be masked.
+            return replace(crash, evidence="", remedy=restart_remedy(pod, container, last))
     return None
 
 
-def _stuck_failure(pod: Object) -> Failure | None:
+def _stuck_failure(pod: Object) -> Diagnosis | None:
     """Returns why an unready pod is stuck, or None if it may still be starting.
 
     A missing image or configuration counts at once. Any other reason counts after `YOUNG` seconds.
     """
-    failure = _redacted(next(failures.of_pods([pod], [], []), None))
+    failure = next(pod_diagnosis.failures_of([pod]), None)
     ready = condition(pod, "Ready")
     if failure and failure.reason in CANNOT_START:
-        if failure.reason.startswith("Create"):
-            return failure
-        return replace(failure, remedy="")
+        # The remedy for an image is meant for a test's own cluster.
+        return replace(failure, remedy="") if failure.image else failure
 
     seconds = age(ready.get("lastTransitionTime") or pod["metadata"]["creationTimestamp"])
     if seconds < YOUNG:
         return None
 
-    message = f"for {seconds:.0f} s: {redact_text(ready.get('message'))}"
-    return failure or Failure(f"pod {pod['metadata']['name']}", NOT_READY, message, "")
+    return failure or Diagnosis(
+        pod_diagnosis.Cause.NOT_READY,
+        f"pod {pod['metadata']['name']}",
+        NOT_READY,
+        ready.get("message", ""),
+        summary=f"for {seconds:.0f} s",
+    )
 
 
 class BrokenWorkloads:
@@ -177,7 +167,7 @@ class BrokenWorkloads:
     def __init__(self, were_ready: dict[str, set[str]] | None = None) -> None:
         self._were_ready = {} if were_ready is None else were_ready
         self._reported: defaultdict[str, set[str]] = defaultdict(set)
-        self._excluded: defaultdict[str, dict[str, Failure]] = defaultdict(dict)
+        self._excluded: defaultdict[str, dict[str, Diagnosis]] = defaultdict(dict)
         self._unsupported: defaultdict[str, list[str]] = defaultdict(list)
 
     def judge(self, cluster: Cluster, judge: Judge, inventory: Inventory) -> None:
@@ -247,7 +237,7 @@ class BrokenWorkloads:
         unsupported: list[str] = [Subject(w) for w in inventory.workloads if w.derived]
         self._unsupported[cluster.name] = unsupported
 
-        broken: dict[str, Failure] = {}
+        broken: dict[str, Diagnosis] = {}
         for workload in inventory.scalable:
             failure = None if workload.derived else failure_of(inventory, workload)
             if failure:

@@ -30,12 +30,12 @@ from pytest_k8sha.clusters.verbs.ports import endpoint, is_running
 from pytest_k8sha.clusters.verbs.restartable import require_restartable
 from pytest_k8sha.clusters.verbs.restored_reads import PodRead, is_health_check
 from pytest_k8sha.clusters.verbs.timeouts import READY_TIMEOUT
-from pytest_k8sha.clusters.verbs.unready import last_seen
 from pytest_k8sha.clusters.verbs.wait_verb import WaitVerb
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.assertions import caller
 from pytest_k8sha.core.assertions.blocks import must_enter
 from pytest_k8sha.core.errors import ClusterLost, UsageError
+from pytest_k8sha.core.kubernetes.events import last_seen
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.model import Impact
 

@@ -8,11 +8,12 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.schemas import Schema
-from pytest_k8sha.clusters.verbs import condition_types, failures, unmatchable, unready
+from pytest_k8sha.clusters.verbs import condition_types, unmatchable
 from pytest_k8sha.clusters.verbs.container_logs import last_lines
 from pytest_k8sha.clusters.verbs.pods import current_pods, has_pod_template, pods_of
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, K8shaError, KindNotServed, UsageError, WaitFailed
+from pytest_k8sha.core.kubernetes import pod_diagnosis
 from pytest_k8sha.core.kubernetes.conditions import condition
 from pytest_k8sha.core.kubernetes.objects import (
     is_being_deleted,
@@ -21,6 +22,8 @@ from pytest_k8sha.core.kubernetes.objects import (
     namespace_of,
     value_at,
 )
+from pytest_k8sha.core.kubernetes.pod_diagnosis import Cause, Diagnosis
+from pytest_k8sha.core.kubernetes.pod_status import is_serving, is_terminated
 from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 from pytest_k8sha.core.model import LABEL_RUN
@@ -29,7 +32,6 @@ from pytest_k8sha.core.wait import eventually
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.clusters.verbs.conditions import Goal
-    from pytest_k8sha.clusters.verbs.failures import Failure
     from pytest_k8sha.clusters.verbs.references import ObjectName
     from pytest_k8sha.core.kubernetes.objects import Object
 
@@ -59,7 +61,7 @@ class Look:
     reached: bool
     state: str
     obj: Object | None = None
-    failures: list[Failure] = field(default_factory=list)
+    failures: list[Diagnosis] = field(default_factory=list)
     pods: list[Object] = field(default_factory=list)
 
 
@@ -215,12 +217,13 @@ class Wait:
                 return
 
             raise WaitFailed(
-                f"{self.target} {self.goal.description}: this condition can no longer be met ({look.state})\n{worst}",
+                f"{self.target} {self.goal.description}: this condition can no longer be met ({look.state})\n"
+                + worst.describe(is_own=True),
                 remedy=worst.remedy,
                 log=self._log(look, worst),
             )
 
-    def _log(self, look: Look, failure: Failure) -> list[str]:
+    def _log(self, look: Look, failure: Diagnosis) -> list[str]:
         problems = [
             f"the local image {image} could not be copied to the nodes: {problem}"
             for image, problem in self.uncopied.items()
@@ -235,11 +238,15 @@ class Wait:
         if look.obj is None:
             with suppress(K8shaError):
                 return "; ".join(filter(None, [look.state, self.target.elsewhere()]))
-        elif self.goal.starting and not look.failures:
-            reasons, pods = unready.explain(self.client, look.obj)
-            look = replace(look, failures=reasons, pods=pods)
 
-        lines = [look.state, *(str(failure) for failure in look.failures[:SHOWN])]
+        texts = [failure.describe(is_own=True) for failure in look.failures]
+        if look.obj is not None and self.goal.starting and not look.failures:
+            reasons, pods = _pending(self.client, look.obj)
+            look = replace(look, failures=reasons, pods=pods)
+            # The event of a probe has the output of the user's own command, so these are redacted in full.
+            texts = list(map(str, reasons))
+
+        lines = [look.state, *texts[:SHOWN]]
         if len(look.failures) > SHOWN:
             lines.append(f"and {len(look.failures) - SHOWN} more")
 
@@ -251,15 +258,14 @@ class Wait:
         return "\n".join(lines)
 
 
-def find(client: Client, obj: Object) -> tuple[list[Failure], list[Object]]:
+def find(client: Client, obj: Object) -> tuple[list[Diagnosis], list[Object]]:
     """Returns the failures that block an object, and its pods. Both are empty for an object without pods."""
     if obj["kind"] == "Job":
         ended = condition(obj, "Failed")
         if ended.get("status") == "True":
             return [_of_job(client, obj, ended)], pods_of(client, obj)
 
-    is_service = obj["kind"] == "Service" and bool(value_at(obj, "spec.selector"))
-    if not (obj["kind"] == "Pod" or is_service or has_pod_template(obj)):
+    if not _has_pods(obj):
         return [], []
 
     namespace = obj["metadata"]["namespace"]
@@ -267,7 +273,7 @@ def find(client: Client, obj: Object) -> tuple[list[Failure], list[Object]]:
         pods = current_pods(client, obj)
         listed = client.resource("v1", "Pod").list(namespace)
         events = client.resource("v1", "Event").list(namespace)
-        if is_service and not pods:
+        if obj["kind"] == "Service" and not pods:
             return _of_workloads_behind(client, obj, listed, events), []
     except ApiError as error:
         if error.status == 403:  # a user who may not list pods waits until the deadline
@@ -276,8 +282,38 @@ def find(client: Client, obj: Object) -> tuple[list[Failure], list[Object]]:
 
     names = {pod["metadata"]["name"] for pod in pods}
     neighbours = [pod for pod in listed if pod["metadata"]["name"] not in names]
-    refused = failures.of_creation(obj, pods, neighbours, events) if has_pod_template(obj) else None
-    return [*([refused] if refused else []), *failures.of_pods(pods, neighbours, events)], pods
+    refused = (
+        pod_diagnosis.of_creation(obj, pods, neighbours, events) if has_pod_template(obj) else None
+    )
+    return [
+        *([refused] if refused else []),
+        *pod_diagnosis.failures_of(pods, neighbours, events),
+    ], pods
+
+
+def _has_pods(obj: Object) -> bool:
+    if obj["kind"] == "Service":
+        return bool(value_at(obj, "spec.selector"))
+    return obj["kind"] == "Pod" or has_pod_template(obj)
+
+
+def _pending(client: Client, obj: Object) -> tuple[list[Diagnosis], list[Object]]:
+    """Returns what each pod of an object still waits for, or else the object's last warning, and the pods. Both are
+    empty if they cannot be read."""
+    try:
+        pods = pods_of(client, obj) if _has_pods(obj) else []
+        events = client.resource("v1", "Event").list(namespace_of(obj) or "default")
+    except K8shaError:
+        return [], []
+
+    # The pod of a Job is ready while it works.
+    pending = [pod for pod in pods if obj["kind"] == "Job" or not is_serving(pod)]
+    reasons = [pod_diagnosis.diagnose(pod, (), events) for pod in pending if not is_terminated(pod)]
+    if reasons:
+        return reasons, pods
+
+    warning = pod_diagnosis.of_last_warning(obj, events)
+    return [warning] if warning else [], pods
 
 
 def _is_room_being_freed(client: Client) -> bool:
@@ -291,7 +327,7 @@ def _is_room_being_freed(client: Client) -> bool:
 
 def _of_workloads_behind(
     client: Client, service: Object, neighbours: list[Object], events: list[Object]
-) -> list[Failure]:
+) -> list[Diagnosis]:
     """Returns why the workloads of a Service cannot create its pods; empty while one of them still may."""
     workloads = [
         workload
@@ -300,21 +336,23 @@ def _of_workloads_behind(
         if covers(service["spec"]["selector"], labels_of(workload["spec"]["template"]))
         and value_at(workload, "spec.replicas") != 0
     ]
-    refusals = [failures.of_creation(workload, [], neighbours, events) for workload in workloads]
+    refusals = [
+        pod_diagnosis.of_creation(workload, [], neighbours, events) for workload in workloads
+    ]
     return list(filter(None, refusals)) if all(refusals) else []
 
 
-def explain(client: Client, obj: Object) -> list[Failure]:
+def explain(client: Client, obj: Object) -> list[Diagnosis]:
     """Returns why an object is not ready: its failures, or else what its pods still wait for."""
     blocking, _ = find(client, obj)
     if blocking:
         return blocking
 
-    reasons, _ = unready.explain(client, obj)
+    reasons, _ = _pending(client, obj)
     return reasons
 
 
-def _of_job(client: Client, job: Object, ended: Any) -> Failure:
+def _of_job(client: Client, job: Object, ended: Any) -> Diagnosis:
     """Describes a failed Job. The log of its last pod has the cause."""
     pods = pods_of(client, job)
     pod = container = ""
@@ -325,7 +363,7 @@ def _of_job(client: Client, job: Object, ended: Any) -> Failure:
     remedy = "the log has the cause"
     reason = str(ended.get("reason", "Failed"))
     message = str(ended.get("message", ""))
-    return failures.Failure(subject, reason, message, remedy, 0.0, pod, container)
+    return Diagnosis(Cause.EXITED, subject, reason, message, remedy, 0.0, pod, container)
 
 
 def just_started_without_probe(pod: Object) -> bool:

@@ -16,6 +16,8 @@ Where a pod may run, and when it leaves a lost node
     `taints` (with tolerations), `node_affinity`, `node_status`. `models.scheduler` combines these
 The pods of a workload
     `pod_status`, `rollouts`, `disruption_budgets`, `autoscalers`
+Why a pod is down
+    `pod_diagnosis`, `events`
 What a Service, a claim or an Ingress uses
     `endpoints`, `ports`, `default_classes`
 Whether a component of the control plane is alive

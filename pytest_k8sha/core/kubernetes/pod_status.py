@@ -12,6 +12,7 @@ from typing import Any
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.kubernetes.containers import native_sidecars
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, value_at
+from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 
 SIGNATURE_ERROR = "SignatureValidationFailed"
 """The reason of a container whose image the signature policy of the node rejects."""
@@ -38,6 +39,9 @@ CANNOT_START = IMAGE_ERRORS | {
     "PreCreateHookError",
 }
 """The reasons of a waiting container that the kubelet cannot create."""
+
+BACK_OFF_RESET = 600.0
+"""Seconds without a crash after which the kubelet resets a container's restart backoff."""
 
 
 def is_serving(pod: Mapping[str, Any]) -> bool:
@@ -79,12 +83,44 @@ def has_started(pod: Mapping[str, Any]) -> bool:
     return bool(container_states(pod, "running") or container_states(pod, "terminated"))
 
 
-def waiting_reason(pod: Mapping[str, Any]) -> str:
-    """Returns the reason and message of the first container that waits for a known reason; empty if none does."""
-    waiting = next((state for state in container_states(pod, "waiting") if state.get("reason")), {})
-    return ": ".join(filter(None, [waiting.get("reason"), waiting.get("message")]))
-
-
 def restart_count(pod: Mapping[str, Any]) -> int:
     """Returns the total number of restarts of a pod's containers and native sidecars."""
     return sum(status.get("restartCount", 0) for status in long_running_statuses(pod))
+
+
+def terminations(status: Mapping[str, Any]) -> list[dict[str, Any]]:
+    """Returns the ends of a container that the kubelet still reports, the latest first."""
+    ends = [value_at(status, f"{field}.terminated") for field in ("state", "lastState")]
+    return [end for end in ends if end]
+
+
+def last_termination(status: Mapping[str, Any]) -> dict[str, Any]:
+    """Returns the latest end of a container; empty if it has never ended."""
+    return next(iter(terminations(status)), {})
+
+
+def in_crash_loop(status: Mapping[str, Any]) -> bool:
+    """Whether the kubelet is delaying a container's restart. It reports CrashLoopBackOff only at its next pod sync,
+    which may come after the delay. Until then the container shows as terminated for the second time in a row."""
+    state = status.get("state") or {}
+    if (state.get("waiting") or {}).get("reason") == "CrashLoopBackOff":
+        return True
+
+    crashes = [
+        seconds_of(end["finishedAt"])
+        for end in terminations(status)
+        if end.get("finishedAt") and _is_crash(end)
+    ]
+    if len(crashes) < 2:
+        return False
+
+    latest, previous = crashes
+    return latest - previous < BACK_OFF_RESET
+
+
+def _is_crash(terminated: Mapping[str, Any]) -> bool:
+    """Whether a termination is a crash. An external SIGKILL is not, nor is a node restart (reason Unknown)."""
+    reason = terminated.get("reason")
+    return reason in {"OOMKilled", "StartError"} or (
+        reason == "Error" and terminated.get("exitCode") != 137
+    )

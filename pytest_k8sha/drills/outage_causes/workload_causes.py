@@ -11,30 +11,26 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.verbs import failures
 from pytest_k8sha.core import commands
-from pytest_k8sha.core.kubernetes import node_affinity, selectors
+from pytest_k8sha.core.kubernetes import node_affinity, pod_diagnosis, selectors
 from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
 from pytest_k8sha.core.kubernetes.disruption_budgets import budget_selects
 from pytest_k8sha.core.kubernetes.node_status import is_cordoned
 from pytest_k8sha.core.kubernetes.objects import Object, is_being_deleted, labels_of, name_of
 from pytest_k8sha.core.kubernetes.owners import controller, controller_or_self, is_daemon_set_pod
 from pytest_k8sha.core.kubernetes.pod_status import (
-    IMAGE_ERRORS,
     is_serving,
     is_terminated,
-    waiting_reason,
 )
 from pytest_k8sha.core.kubernetes.taints import seconds_until_eviction
-from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.core.text import listed, plural
 from pytest_k8sha.drills.continuity.drill_record import Cause
 from pytest_k8sha.drills.outage_causes import spread_causes
 
-_KUBELET_MESSAGES = IMAGE_ERRORS | {"CreateContainerConfigError"}
-"""The waiting reasons whose message cannot contain the output or the environment of a container."""
-_VOLUME_EVENTS = {"FailedAttachVolume", "FailedMount"}
+if TYPE_CHECKING:
+    from pytest_k8sha.core.kubernetes.pod_diagnosis import Diagnosis
 
 # The ranks of the causes of pods. The lowest is reported first.
 _STUCK = 0
@@ -101,7 +97,7 @@ def _of_pods(pods: list[Object], namespace: Namespace, nodes: Nodes) -> Iterator
             unschedulable.append(unschedulable[0])
             continue
 
-        ranked = _of_pod(_without_output(pod), namespace, nodes)
+        ranked = _of_pod(pod, namespace, nodes)
         if ranked:
             rank, cause = ranked
             groups.setdefault((rank, owner, cause.reason), []).append(cause)
@@ -128,34 +124,6 @@ def _owner(pod: Object, namespace: Namespace) -> str:
     return f"{kind} {namespace.name}/{name}"
 
 
-def _without_output(pod: Object) -> Object:
-    """Returns the pod without the messages that may quote a container's output or environment, and so a secret."""
-    status = dict(pod.get("status") or {})
-    for key in ("initContainerStatuses", "containerStatuses"):
-        containers = []
-        for container in status.get(key) or []:
-            state = _without_messages(container.get("state") or {})
-            last_state = _without_messages(container.get("lastState") or {})
-            containers.append({**container, "state": state, "lastState": last_state})
-        status[key] = containers
-
-    return {**pod, "status": status}
-
-
-def _without_messages(state: Object) -> Object:
-    """Returns a container's state with only the messages that the kubelet wrote itself."""
-    result = {}
-    for name, details in state.items():
-        if not details:
-            continue
-
-        if details.get("reason") in _KUBELET_MESSAGES:
-            result[name] = details
-        else:
-            result[name] = {**details, "message": ""}
-    return result
-
-
 def _of_pod(pod: Object, namespace: Namespace, nodes: Nodes) -> tuple[int, Cause] | None:
     """Returns why a pod does not serve, with a rank. `_of_pods` puts "2 pods" in front of the
     message.
@@ -169,12 +137,11 @@ def _of_pod(pod: Object, namespace: Namespace, nodes: Nodes) -> tuple[int, Cause
     if is_serving(pod) or is_being_deleted(pod):
         return None
 
-    failure = next(failures.of_pods([pod], namespace.pods, namespace.events), None)
-    if failure:
-        if not node:
-            return _STUCK, _unschedulable(pod, failure, namespace, nodes)
-
-        return _STUCK, _cannot_start(failure, namespace)
+    diagnosis = pod_diagnosis.diagnose(pod, namespace.pods, namespace.events)
+    if diagnosis.cause is pod_diagnosis.Cause.UNSCHEDULED:
+        return _STUCK, _unschedulable(pod, diagnosis, namespace, nodes)
+    if diagnosis.cause not in {pod_diagnosis.Cause.NOT_READY, pod_diagnosis.Cause.STARTING}:
+        return _STUCK, _cannot_start(diagnosis, namespace)
 
     if not node:
         remedy = "check that kube-scheduler is running"
@@ -185,34 +152,25 @@ def _of_pod(pod: Object, namespace: Namespace, nodes: Nodes) -> tuple[int, Cause
     if (pod.get("status") or {}).get("phase") == "Running":
         remedy = "read the container's log, and check its readiness probe and its dependencies"
         return _STARTING, Cause(reason="NotReady", message="running, but not ready", remedy=remedy)
-
-    # A volume that cannot be attached or mounted shows only in events, not in the pod's status.
-    for event in reversed(namespace.events):
-        involved_uid = (event.get("involvedObject") or {}).get("uid")
-        if event.get("reason") in _VOLUME_EVENTS and involved_uid == pod["metadata"].get("uid"):
-            remedy = "check that the volume exists, and that no other node still has it attached"
-            message = f"cannot start: {redact_text(event.get('message'))}"
-            return _STUCK, Cause(reason=event["reason"], message=message, remedy=remedy)
-
-    return _STARTING, Cause(
-        reason="Pending", message=f"still starting ({waiting_reason(pod) or 'no status yet'})"
-    )
+    return _STARTING, Cause(reason="Pending", message=f"still starting ({diagnosis.reason})")
 
 
-def _cannot_start(failure: failures.Failure, namespace: Namespace) -> Cause:
+def _cannot_start(failure: Diagnosis, namespace: Namespace) -> Cause:
     """Describes the failure of a pod that has a node."""
-    container = f"container {failure.container}: " if failure.container else ""
-    message = f"cannot start: {container}{failure.message or failure.reason}"
-    command = commands.command(
-        "kubectl -n {} logs {} -c {} --previous", namespace.name, failure.pod, failure.container
-    )
-
-    if failure.reason in IMAGE_ERRORS:
+    details = failure.message
+    remedy = failure.remedy
+    if failure.image:
         remedy = "check the image's name, its pull secret and the registry"
     elif failure.pod:
+        # The evidence may be the container's own output, which does not belong in a record for auditors.
+        details = failure.summary
+        command = commands.command(
+            "kubectl -n {} logs {} -c {} --previous", namespace.name, failure.pod, failure.container
+        )
         remedy = f"read `{command}`"
-    else:
-        remedy = failure.remedy
+
+    container = f"container {failure.container}: " if failure.container else ""
+    message = f"cannot start: {container}{details or failure.reason}"
     return Cause(reason=failure.reason, message=message, remedy=remedy)
 
 
@@ -244,9 +202,7 @@ def _on_lost_node(pod: Object, nodes: Nodes) -> tuple[int, Cause] | None:
     )
 
 
-def _unschedulable(
-    pod: Object, failure: failures.Failure, namespace: Namespace, nodes: Nodes
-) -> Cause:
+def _unschedulable(pod: Object, failure: Diagnosis, namespace: Namespace, nodes: Nodes) -> Cause:
     """Describes a pod that has no node. Names its node selector, affinity or spread constraint if that allows no
     working node.
     """
@@ -270,13 +226,9 @@ def _unschedulable(
             message += f": {spread.text}"
             remedy = spread.remedy
 
-    # The scheduler's message ends with its attempts to make room, which do not explain the failure.
-    scheduler = failure.message.partition(" preemption: ")[0].removesuffix(
-        " no new claims to deallocate,"
-    )
     return Cause(
         reason=failure.reason,
-        message=f"{message}. Scheduler: {scheduler or 'no message'}",
+        message=f"{message}. Scheduler: {failure.message or 'no message'}",
         remedy=remedy,
     )
 
@@ -295,7 +247,7 @@ def _of_workloads(
             yield Cause(
                 reason="ScaledToZero", subject=subject, message="it is scaled to 0 replicas"
             )
-        elif failure := failures.of_creation(workload, pods, namespace.pods, namespace.events):
+        elif failure := pod_diagnosis.of_creation(workload, pods, namespace.pods, namespace.events):
             message = f"its pods cannot be created: {failure.message}"
             yield Cause(
                 reason=failure.reason, subject=subject, message=message, remedy=failure.remedy

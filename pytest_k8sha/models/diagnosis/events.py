@@ -16,6 +16,7 @@ from pytest_k8sha.core.kubernetes.conditions import (
     finished_condition,
     is_condition_false,
 )
+from pytest_k8sha.core.kubernetes.events import first_seen, last_seen
 from pytest_k8sha.core.kubernetes.objects import group_of, namespace_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
@@ -65,10 +66,10 @@ def symptoms(state: ClusterState, events: Iterable[Object]) -> Iterator[Symptom]
     pairs = ((_key(event), event) for event in events if _is_relevant(event))
     for similar in grouped(pairs).values():
         series = _Series(
-            latest=max(similar, key=_last_seen),
+            latest=max(similar, key=last_seen),
             total=sum(value_at(e, "series.count") or e.get("count") or 1 for e in similar),
-            first=min(map(_first_seen, similar)),
-            last=max(map(_last_seen, similar)),
+            first=min(map(first_seen, similar)),
+            last=max(map(last_seen, similar)),
         )
         obj = _object_of(state, series.latest["involvedObject"])
         if not obj or series.total < CONFIRMED_COUNT or _has_recovered(state, obj, series):
@@ -101,15 +102,6 @@ def _key(event: Object) -> tuple[str, ...]:
         event["reason"],
         *(involved.get(key, "") for key in ("kind", "namespace", "name", "uid")),
     )
-
-
-def _first_seen(event: Object) -> float:
-    return seconds_or_zero(event.get("firstTimestamp") or event.get("eventTime")) or created(event)
-
-
-def _last_seen(event: Object) -> float:
-    timestamp = value_at(event, "series.lastObservedTime") or event.get("lastTimestamp")
-    return seconds_or_zero(timestamp) or _first_seen(event)
 
 
 def _object_of(state: ClusterState, involved: Object) -> Object | None:

@@ -5,14 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.verbs import failures
 from pytest_k8sha.clusters.verbs.pods import REVISION
 from pytest_k8sha.core.commands import command
 from pytest_k8sha.core.durations import DAY, WEEK
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes import pod_resources
 from pytest_k8sha.core.kubernetes.conditions import condition, conditions_of, is_ready
-from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.objects import (
     annotations_of,
     group_of,
@@ -23,10 +21,13 @@ from pytest_k8sha.core.kubernetes.objects import (
     value_at,
 )
 from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.pod_diagnosis import spec_of
 from pytest_k8sha.core.kubernetes.pod_status import (
     CANNOT_START,
     all_container_statuses,
+    in_crash_loop,
     is_terminated,
+    last_termination,
 )
 from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
 from pytest_k8sha.models.diagnosis import conditions, probe_kills
@@ -129,10 +130,8 @@ def _of_waiting(state: ClusterState, pod: Object, container: Object) -> Iterator
 
 
 def _of_restarts(state: ClusterState, pod: Object, container: Object) -> Iterator[Symptom]:
-    last = (
-        value_at(container, "state.terminated") or value_at(container, "lastState.terminated") or {}
-    )
-    is_looping = failures.in_crash_loop(container)
+    last = last_termination(container)
+    is_looping = in_crash_loop(container)
     lacks_memory = last.get("reason") == "OOMKilled"
     probe = _probe_that_stops(state, pod, container, last)
 
@@ -212,17 +211,12 @@ def _blocks_rollout(state: ClusterState, pod: Object) -> bool:
     return bool(has_old_pods and revision and revision == annotations_of(replica_set).get(REVISION))
 
 
-def _spec_of(pod: Object, container: Object) -> Object:
-    """Returns the spec of the container that has this status."""
-    return next((c for c in all_containers(pod["spec"]) if c["name"] == container["name"]), {})
-
-
 def _probe_that_stops(state: ClusterState, pod: Object, container: Object, last: Object) -> str:
     """Returns the probe that stopped a container, unless the current run has lasted much longer."""
     started = seconds_or_zero(value_at(container, "state.running.startedAt"))
     if started and state.age(pod, started) > probe_kills.run_time(last) + YOUNG:
         return ""
-    return probe_kills.failing_probe(pod, _spec_of(pod, container), last)
+    return probe_kills.failing_probe(pod, spec_of(pod, container), last)
 
 
 def _may_lack_node_resources(pod: Object, container: Object, last: Object) -> bool:
@@ -230,7 +224,7 @@ def _may_lack_node_resources(pod: Object, container: Object, last: Object) -> bo
     if not is_ready(pod):
         return False
     if last.get("reason") == "OOMKilled":
-        return not pod_resources.container_limit(pod["spec"], _spec_of(pod, container), "memory")
+        return not pod_resources.container_limit(pod["spec"], spec_of(pod, container), "memory")
 
     was_killed = last.get("exitCode") in {probe_kills.SIGKILL_EXIT, probe_kills.SIGTERM_EXIT}
     return was_killed or probe_kills.run_time(last) >= _START_TIME
@@ -242,7 +236,7 @@ def restart_remedy(pod: Object, container: Object, last: Object, probe: str = ""
     if last.get("reason") == "OOMKilled":
         return f"raise the memory request and limit of container {name}, or reduce what it uses"
 
-    spec = _spec_of(pod, container)
+    spec = spec_of(pod, container)
     if probe:
         limit = pod_resources.container_limit(pod["spec"], spec, "cpu")
         more = (

@@ -12,6 +12,7 @@ from pytest_k8sha.core.kubernetes.conditions import condition, is_observed, is_r
 from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, name_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.pod_diagnosis import without_preemption
 from pytest_k8sha.core.kubernetes.pod_status import is_serving, is_terminated
 from pytest_k8sha.core.kubernetes.rollouts import is_settled, replica_counts
 from pytest_k8sha.core.wait import report_wait
@@ -188,7 +189,7 @@ def _pending_reason(pod: Object) -> str:
 
     message = condition(pod, "PodScheduled").get("message")
     if message:
-        reason = message.partition(" preemption:")[0].partition(" no new claims")[0].rstrip(".,")
+        reason = without_preemption(message).rstrip(".,")
         return f"a pod stays Pending: {reason}"
     if not waits_for_add_on(pod):
         return ""

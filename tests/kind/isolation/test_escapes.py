@@ -260,7 +260,8 @@ def test_a_probe_image_that_does_not_start_is_named(
             escape_pods.read(kind_cluster.client, pod, "/etc/hostname")
 
     with pytest.raises(
-        NotEvaluated, match=f"the probe image {image} cannot start: it ends with code"
+        NotEvaluated,
+        match=f"the probe image {image} cannot start: CrashLoopBackOff: ended with exit code",
     ):
         look()
 

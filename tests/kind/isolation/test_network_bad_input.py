@@ -26,7 +26,9 @@ def test_a_probe_image_that_ends_at_once(kind_cluster: Cluster, space: str, imag
     """An image without the command: not evaluated, with its name and the code that its program ends with."""
     if not images.rigged:
         pytest.skip("needs a small image without agnhost on the nodes, as the rig's")
-    with pytest.raises(NotEvaluated, match=f"{images.shell} cannot start: it ends with code 127"):
+    with pytest.raises(
+        NotEvaluated, match=f"{images.shell} cannot start: .*ended with exit code 127"
+    ):
         prepare(with_probe(kind_cluster, images.shell), [Site(space, services=False)])
 
 

@@ -11,7 +11,7 @@ from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.kubernetes.conditions import condition
 from pytest_k8sha.core.kubernetes.objects import annotations_of, is_being_deleted
 from pytest_k8sha.core.kubernetes.owners import controller
-from pytest_k8sha.core.kubernetes.pod_status import waiting_reason
+from pytest_k8sha.core.kubernetes.pod_status import container_states
 from pytest_k8sha.core.wait import eventually
 from tests.integration.helpers.statuses import times
 from tests.mutants.setups import certificates
@@ -230,7 +230,10 @@ def _is_reconciled(obj):
     status = obj.get("status", {})
     if obj["kind"] == "Pod" and controller(obj):
         is_unschedulable = condition(obj, "PodScheduled").get("status") == "False"
-        never_starts = waiting_reason(obj) or annotations_of(obj).get("k8sha.dev/ready") == "false"
+        never_starts = (
+            container_states(obj, "waiting")
+            or annotations_of(obj).get("k8sha.dev/ready") == "false"
+        )
         has_result = is_unschedulable or never_starts or status["phase"] != "Pending"
         return has_result and not is_being_deleted(obj)
     if obj["apiVersion"] == "apps/v1":

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, RequestError, WaitTimeout
 from pytest_k8sha.core.finding import Subject
+from pytest_k8sha.core.kubernetes import pod_diagnosis
 from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, labels_of, name_of
 from pytest_k8sha.core.kubernetes.taints import UNREACHABLE, seconds_until_eviction
@@ -485,7 +486,7 @@ class _Loss:
 
 
 def _why_unscheduled(pod: dict[str, Any]) -> str:
-    scheduled = condition(pod, "PodScheduled")
-    if scheduled.get("status") == "False":
-        return f"{name_of(pod)} is {scheduled.get('reason')}: {scheduled.get('message')}"
+    failure = pod_diagnosis.of_scheduling(pod)
+    if failure:
+        return f"{name_of(pod)} is {failure.reason}: {failure.message}"
     return ""

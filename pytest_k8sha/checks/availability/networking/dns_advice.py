@@ -13,7 +13,6 @@ from pytest_k8sha.checks.availability.workloads.pod_placement.spread_remedies im
     spread_remedy,
     widest_key,
 )
-from pytest_k8sha.clusters.verbs.failures import in_crash_loop
 from pytest_k8sha.core.commands import command
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.finding import RootCause
@@ -21,7 +20,11 @@ from pytest_k8sha.core.kubernetes import selectors
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.kubernetes.flags import command_line, flag_value
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, name_of, namespace_of, value_at
-from pytest_k8sha.core.kubernetes.pod_status import all_container_statuses, is_terminated
+from pytest_k8sha.core.kubernetes.pod_status import (
+    all_container_statuses,
+    in_crash_loop,
+    is_terminated,
+)
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.experiments.probes.cluster_health import managed_control_plane
 from pytest_k8sha.models.diagnosis.pods import restart_remedy

@@ -7,11 +7,11 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes import pod_diagnosis
 from pytest_k8sha.core.kubernetes.conditions import condition, is_condition_true, is_ready
 from pytest_k8sha.core.kubernetes.endpoints import ready_endpoints, service_selects, slices_of
 from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
-from pytest_k8sha.core.kubernetes.pod_status import waiting_reason
 from pytest_k8sha.core.kubernetes.pod_templates import template_of
 from pytest_k8sha.core.kubernetes.ports import target_container, target_of
 from pytest_k8sha.core.kubernetes.rollouts import replica_counts
@@ -214,11 +214,11 @@ class RestoreVerdicts:
 
         refusal = self._refusal(key, workload) if len(pods) < desired else ""
         if refusal:
-            return self._failed(key, f"{summary}: {redact_text(refusal)}", "pod-not-created")
+            return self._failed(key, f"{summary}: {refusal}", "pod-not-created")
 
         # The cause may be this cluster, which may lack access to a registry or a database.
-        for reason in filter(None, map(waiting_reason, pods)):
-            return self._unfinished(key, f"{summary}: {redact_text(reason)}")
+        for failure in pod_diagnosis.failures_of(pods):
+            return self._unfinished(key, f"{summary}: {failure}")
         return self._unfinished(key, summary)
 
     def _missing_data(self, key: Key, workload: Object) -> str:
@@ -253,15 +253,10 @@ class RestoreVerdicts:
         if workload["spec"].get("paused"):
             return "a paused Deployment creates no ReplicaSet"
 
-        failure = condition(workload, "ReplicaFailure").get("message")
-        if failure:
-            return str(failure)
-
-        # StatefulSets, DaemonSets and Jobs report a rejected pod only in an event.
-        for event in reversed(self._state.of_kind("Event", key.namespace)):
-            if event["involvedObject"].get("uid") == workload["metadata"]["uid"]:
-                return str(event.get("message", ""))
-        return ""
+        # The controller retries ever more slowly, so a refusal counts even if a pod was created in the same second.
+        events = self._state.of_kind("Event", key.namespace)
+        refusal = pod_diagnosis.of_creation(workload, (), events=events)
+        return refusal.message if refusal else ""
 
     def _service(self, key: Key, service: Object) -> Finding:
         workloads = self._selected_workloads(key, service)

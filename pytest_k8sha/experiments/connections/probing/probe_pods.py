@@ -291,8 +291,7 @@ def _await(
     def not_ready(error: WaitTimeout, latest: list[dict[str, Any]]) -> NotEvaluated:
         pending = [pod for pod in latest if not is_ready(pod)]
         waiting = [
-            f"{p['metadata']['namespace']}/{name_of(p)} ({helper_pods.status_summary(p)})"
-            for p in pending
+            f"{p['metadata']['namespace']}/{name_of(p)} ({helper_pods.explain(p)})" for p in pending
         ]
         return NotEvaluated(
             f"{len(waiting)} of {count} pods of the probe image {image} were not ready "

@@ -181,7 +181,9 @@ def _has_started(pod: Object, container: Object) -> bool:
     """Whether the probe runs. Raises `NotEvaluated` if it cannot start."""
     statuses = value_at(pod, "status.ephemeralContainerStatuses") or ()
     own = [status for status in statuses if status["name"] == container["name"]]
-    failure = helper_pods.start_failure({"status": {"containerStatuses": own}})
+    failure = helper_pods.start_failure(
+        {**pod, "status": {**pod["status"], "containerStatuses": own}}
+    )
     if failure:
         raise probe_pods.cannot_start(container["image"], failure)
     return bool(_running_probe(pod))

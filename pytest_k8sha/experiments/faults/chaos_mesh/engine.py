@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.cleanup import undo
 from pytest_k8sha.core.errors import Inconclusive, UsageError
 from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.events import last_seen
 from pytest_k8sha.core.kubernetes.objects import annotations_of, is_being_deleted, labels_of
 from pytest_k8sha.core.kubernetes.well_known_labels import ARCHITECTURE
 from pytest_k8sha.core.model import nonce
@@ -535,7 +536,7 @@ class ChaosMesh:
         """Returns the messages of an object's warning events, the oldest first."""
         fields = f"involvedObject.kind={kind},involvedObject.name={name},type=Warning"
         events = self._cluster.resource("v1", "Event").list(namespace, fields=fields)
-        events.sort(key=lambda e: str(e.get("lastTimestamp") or e.get("eventTime") or ""))
+        events.sort(key=last_seen)
         return tuple(str(e.get("message", "")) for e in events)
 
 

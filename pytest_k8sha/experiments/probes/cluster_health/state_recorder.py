@@ -12,10 +12,11 @@ from typing import TYPE_CHECKING, Any, Self
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import RequestError
-from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
+from pytest_k8sha.core.kubernetes import pod_diagnosis
+from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.kubernetes.endpoints import ready_endpoints, service_name_of
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, value_at
-from pytest_k8sha.core.kubernetes.pod_status import all_container_statuses, restart_count
+from pytest_k8sha.core.kubernetes.pod_status import restart_count
 from pytest_k8sha.core.kubernetes.selectors import selects
 from pytest_k8sha.core.wait import eventually, wait_at_most
 from pytest_k8sha.experiments.probes.cluster_health.transition import ObservedTransition
@@ -69,19 +70,10 @@ class PodState:
 
 def trouble(pod: Mapping[str, Any]) -> str:
     """Returns why a pod is not running, as the scheduler or the kubelet reports it, or an empty string."""
-    for container in all_container_statuses(pod):
-        waiting = (container.get("state") or {}).get("waiting") or {}
-        # These two reasons are part of every normal start.
-        if waiting.get("reason") and waiting["reason"] not in {
-            "ContainerCreating",
-            "PodInitializing",
-        }:
-            return f"{waiting['reason']}: {waiting.get('message', '')}".rstrip(": ")
-
-    scheduled = condition(pod, "PodScheduled")
-    if scheduled.get("status") == "False":
-        return f"{scheduled.get('reason')}: {scheduled.get('message')}"
-    return ""
+    failure = next(pod_diagnosis.failures_of([{**pod}]), None)
+    if failure is None:
+        return ""
+    return f"{failure.reason}: {failure.message}".rstrip(": ")
 
 
 @dataclass(frozen=True)

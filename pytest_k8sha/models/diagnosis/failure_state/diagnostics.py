@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.core.kubernetes.events import last_seen
 from pytest_k8sha.core.safety.secret_masks import Masks
 from pytest_k8sha.core.text import shorten
 from pytest_k8sha.models.diagnosis.failure_state import container_logs, object_summary
@@ -212,11 +213,7 @@ def _read_namespace(reader: Reader, name: str, forwarded: Sequence[tuple[str, st
     for section, _, summarize in object_summary.NAMESPACED:
         items = listed[section] or []
         if section == "events":
-            items = sorted(
-                items,
-                key=lambda e: str(e.get("lastTimestamp") or e["metadata"].get("creationTimestamp")),
-            )
-            items = items[-EVENTS:]
+            items = sorted(items, key=last_seen)[-EVENTS:]
 
         for item in items:
             line, notable = summarize(item if readable else object_summary.without_messages(item))

@@ -42,8 +42,8 @@ def pod(obj: Object) -> tuple[str, bool]:
     line = f"{name_of(obj)} {status.get('phase', '?')} on {node}, image {images}"
 
     details = []
-    if restarts(obj):
-        details.append(f"restarted {restarts(obj)} times")
+    if restart_count(obj):
+        details.append(f"restarted {restart_count(obj)} times")
     details += _container_reasons(obj)
     details += _messages(status, "False")
     details.append(status.get("message", ""))
@@ -52,7 +52,7 @@ def pod(obj: Object) -> tuple[str, bool]:
     if text:
         line = f"{line}: {text}"
 
-    healthy = status.get("phase") in {"Running", "Succeeded"} and not restarts(obj)
+    healthy = status.get("phase") in {"Running", "Succeeded"} and not restart_count(obj)
     return line, not healthy
 
 
@@ -62,10 +62,6 @@ def _container_reasons(obj: Object) -> Iterator[str]:
         for state in (container.get("state") or {}).values():
             if state and state.get("reason"):
                 yield f"{container['name']} {state['reason']} {state.get('message', '')}"
-
-
-def restarts(obj: Object) -> int:
-    return restart_count(obj)
 
 
 def event(obj: Object) -> tuple[str, bool]:

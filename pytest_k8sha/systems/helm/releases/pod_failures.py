@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.verbs import failures
+from pytest_k8sha.core.kubernetes import pod_diagnosis
 from pytest_k8sha.core.kubernetes.conditions import condition, is_condition_true
 from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.systems.helm.releases import simulation
@@ -29,7 +29,7 @@ class PodFailure:
     code: str
     text: str
     remedy: str = ""
-    timeout: float = failures.NEVER
+    timeout: float = pod_diagnosis.NEVER
     depends_on_cluster: bool = False
     """Whether the cause may be the test cluster, such as its nodes or its access to a registry."""
     pod: str = ""
@@ -49,13 +49,13 @@ def diagnose(
     pods = pods_of(workload, neighbours)
     is_simulated = simulation.is_needed(cluster)
 
-    refusal = failures.of_creation(workload, pods, neighbours, events)
+    refusal = pod_diagnosis.of_creation(workload, pods, neighbours, events)
     if refusal:
-        text = f"its pods cannot be created: {refusal.message}"
-        timeout = min(refusal.timeout, _CREATION_RETRY if is_simulated else 3 * failures.SOON)
+        text = f"its pods cannot be created: {refusal.own_message}"
+        timeout = min(refusal.timeout, _CREATION_RETRY if is_simulated else 3 * pod_diagnosis.SOON)
         return PodFailure(key, "pod-refused", text, timeout=timeout)
 
-    failure = next(failures.of_pods(pods, neighbours, events), None)
+    failure = next(pod_diagnosis.failures_of(pods, neighbours, events), None)
     has_failed = is_condition_true(workload, "Failed")
     if failure is None:
         if has_failed:
@@ -72,14 +72,19 @@ def diagnose(
 
     if failure.image:
         return PodFailure(
-            key, "no-image", str(failure), failure.remedy, failure.timeout, depends_on_cluster=True
+            key,
+            "no-image",
+            failure.describe(is_own=True),
+            failure.remedy,
+            failure.timeout,
+            depends_on_cluster=True,
         )
 
     timeout = 0 if has_failed else failure.timeout
     return PodFailure(
         key,
         "container-fails",
-        str(failure),
+        failure.describe(is_own=True),
         "",
         timeout,
         pod=failure.pod,

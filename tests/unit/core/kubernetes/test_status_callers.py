@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from pytest_k8sha.checks.availability.workloads.pod_specs import images
-from pytest_k8sha.clusters.verbs import failures
+from pytest_k8sha.core.kubernetes import pod_diagnosis
 from pytest_k8sha.experiments.traffic import applied_workloads
 from pytest_k8sha.lint.for_systems import network_addons
 from pytest_k8sha.models.diagnosis import pods as pod_health
@@ -34,7 +34,7 @@ def test_a_pod_that_cannot_get_its_image_fails(reason, fails):
     [finding] = images.waiting(inventory(web, pods=[pod]))
 
     assert finding.is_failed is fails
-    assert (failures.signature_remedy("web:2") in finding.remedy) is (
+    assert (pod_diagnosis.signature_remedy("web:2") in finding.remedy) is (
         reason == "SignatureValidationFailed"
     )
 
@@ -44,7 +44,7 @@ def test_without_a_surge_an_update_frees_quota(max_surge, stops_first):
     web = workload(replicas=2, strategy={"rollingUpdate": {"maxSurge": max_surge}}).obj
     web["metadata"]["annotations"] = {"deployment.kubernetes.io/revision": "2"}
 
-    assert failures._frees_quota(web) is stops_first
+    assert pod_diagnosis._frees_quota(web) is stops_first
 
 
 @pytest.mark.parametrize(("max_surge", "expected"), [(0, False), (1, True)])
@@ -78,4 +78,4 @@ def test_a_replica_set_frees_no_quota():
     web = workload(kind="ReplicaSet", replicas=4).obj
     web["metadata"]["annotations"] = {"deployment.kubernetes.io/revision": "2"}
 
-    assert not failures._frees_quota(web)
+    assert not pod_diagnosis._frees_quota(web)

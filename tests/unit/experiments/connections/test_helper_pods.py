@@ -33,7 +33,9 @@ UNSCHEDULABLE = {
 def waiting(reason: str, message: str = "details") -> Object:
     return {
         "phase": "Pending",
-        "containerStatuses": [{"state": {"waiting": {"reason": reason, "message": message}}}],
+        "containerStatuses": [
+            {"name": "main", "state": {"waiting": {"reason": reason, "message": message}}}
+        ],
     }
 
 
@@ -179,17 +181,18 @@ def test_a_timeout_explains_the_pending_pods(fake_clock: None) -> None:
     )
     with pytest.raises(WaitTimeout) as raised:
         helper_pods.wait_for(cluster, [cluster.create(manifest("a"))], what="it runs", timeout=5)
-    assert raised.value.last == "pod a (Pending; CreateContainerConfigError: no Secret)"
+    assert raised.value.last == "pod a (CreateContainerConfigError: no Secret)"
     assert timer.spent >= 5
 
 
 def test_probe_pods_that_time_out_are_not_evaluated(fake_clock: None) -> None:
     cluster = cluster_with(UNSCHEDULABLE)
     pod = cluster.create(manifest("a"))
-    with pytest.raises(NotEvaluated, match=r"were not ready: a \(app: Pending; no node\)"):
+    with pytest.raises(NotEvaluated, match=r"were not ready: a \(app: Unschedulable: no node\)"):
         escape_pods.await_ready(cluster, [pod], timeout=1)
     with pytest.raises(
-        NotEvaluated, match=r"1 of 2 pods of the probe image app .*: shop/a \(Pending; no node\)"
+        NotEvaluated,
+        match=r"1 of 2 pods of the probe image app .*: shop/a \(Unschedulable: no node\)",
     ):
         probe_pods._await(cluster, "mark", ["shop"], 2, "app")
 
@@ -274,8 +277,10 @@ def test_a_replaced_or_terminating_pod_has_not_survived(change: Object) -> None:
 def test_a_crash_loop_is_a_start_failure() -> None:
     status = waiting("CrashLoopBackOff")
     status["containerStatuses"][0]["lastState"] = {"terminated": {"exitCode": 2, "reason": "Error"}}
-    assert helper_pods.start_failure({"status": status}) == "it ends with code 2: Error"
-    assert helper_pods.start_failure({"status": waiting("ContainerCreating")}) == ""
+    assert helper_pods.start_failure({**manifest("a"), "status": status}).endswith("exit code 2")
+    assert (
+        helper_pods.start_failure({**manifest("a"), "status": waiting("ContainerCreating")}) == ""
+    )
 
 
 @pytest.mark.parametrize(
@@ -285,9 +290,9 @@ def test_a_pod_without_a_status_can_be_read(pod: Object) -> None:
     assert (
         pod_status.has_started(pod),
         pod_status.restart_count(pod),
-        helper_pods.explain(pod),
+        helper_pods.explain({**manifest("a"), **pod}),
     ) == (
         False,
         0,
-        "",
+        "Pending",
     )

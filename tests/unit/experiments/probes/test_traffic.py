@@ -407,7 +407,7 @@ def has_pod(uid):
 
 
 def waiting_container(**details):
-    return {"state": {"waiting": details}}
+    return {"name": "app", "state": {"waiting": details}}
 
 
 PULL_FAILED = waiting_container(reason="ErrImagePull", message="no")
@@ -510,7 +510,7 @@ class TestStateRecorder:
         ids=["container", "init container", "normal start", "scheduler"],
     )
     def test_reports_why_a_pod_does_not_run(self, status, reason):
-        assert trouble({"status": status}) == reason
+        assert trouble({"metadata": {"name": "web"}, "spec": {}, "status": status}) == reason
 
 
 def updated_deployment(**status):

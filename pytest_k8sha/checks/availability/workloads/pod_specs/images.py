@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.verbs.failures import signature_remedy
 from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.pod_diagnosis import signature_remedy
 from pytest_k8sha.core.kubernetes.pod_status import (
     IMAGE_ERRORS,
     SIGNATURE_ERROR,

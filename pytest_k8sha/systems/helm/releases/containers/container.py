@@ -40,12 +40,6 @@ class Container:
         return value_at(self.status, "state.running") is not None
 
     @property
-    def terminations(self) -> list[Object]:
-        """The ends that the kubelet still reports, the latest first."""
-        ends = [value_at(self.status, f"{field}.terminated") for field in ("state", "lastState")]
-        return [end for end in ends if end]
-
-    @property
     def has_completed(self) -> bool:
         """Whether it has succeeded, and is meant to end."""
         keeps_running = self.spec in long_running(self.pod["spec"])

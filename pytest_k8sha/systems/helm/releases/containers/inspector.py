@@ -6,15 +6,17 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.verbs import container_logs
-from pytest_k8sha.clusters.verbs.failures import NEVER
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core.kubernetes import pod_diagnosis
 from pytest_k8sha.core.kubernetes.conditions import is_observed
+from pytest_k8sha.core.kubernetes.events import latest
 from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.objects import annotations_of, is_being_deleted, name_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.pod_diagnosis import NEVER
 from pytest_k8sha.core.kubernetes.pod_resources import container_limit, written_quantities
-from pytest_k8sha.core.kubernetes.pod_status import is_serving
+from pytest_k8sha.core.kubernetes.pod_status import is_serving, terminations
 from pytest_k8sha.core.safety.secret_masks import Masks
 from pytest_k8sha.core.text import one_line
 from pytest_k8sha.systems.helm.releases import pod_failures
@@ -187,7 +189,7 @@ class Inspector:
         return min(failures, key=lambda each: (each.timeout, each.code == "timeout"), default=None)
 
     def _of_container(self, container: Container, events: list[Object]) -> PodFailure | None:
-        ends = [] if self._has_run_for(container, _RECOVERED) else container.terminations
+        ends = [] if self._has_run_for(container, _RECOVERED) else terminations(container.status)
         if not ends and not container.is_running:
             return self._of_volumes(container, events)
         if ends and ends[0].get("reason") == "OOMKilled":
@@ -214,7 +216,7 @@ class Inspector:
         return container.failure("timeout", text, remedy, NEVER)
 
     def _of_exit(self, container: Container) -> PodFailure:
-        end = container.terminations[0]
+        end = terminations(container.status)[0]
         text = f"container {container.name} exits with code {end['exitCode']}"
         if end.get("message"):
             text += f": {self._quoted(container, end['message'])}"
@@ -227,15 +229,14 @@ class Inspector:
         return container.failure("container-fails", text, remedy, NEVER)
 
     def _of_volumes(self, container: Container, events: list[Object]) -> PodFailure | None:
-        message = _last_event(events, container, "FailedMount")
-        # A pod gets its address after its volumes, so the event is then out of date.
-        if not message or value_at(container.pod, "status.podIP"):
+        volume = pod_diagnosis.of_volumes(container.pod, events)
+        if volume is None:
             return None
 
         return PodFailure(
             container.workload,
             "volume-fails",
-            f"a volume cannot be mounted: {self._quoted(container, message)}",
+            f"a volume cannot be mounted: {self._quoted(container, volume.evidence)}",
             "correct the volume, or use a cluster whose nodes have its path or its driver",
             depends_on_cluster=True,
         )
@@ -290,7 +291,7 @@ def _out_of_memory(container: Container) -> PodFailure:
         return replace(failure, depends_on_cluster=True)
 
     # One kill may be a peak that the next start avoids.
-    reasons = [end.get("reason") for end in container.terminations]
+    reasons = [end.get("reason") for end in terminations(container.status)]
     is_repeated = reasons.count("OOMKilled") > 1 or container.restarts > 1
     is_certain = is_repeated and not container.is_running
 
@@ -303,15 +304,4 @@ def _out_of_memory(container: Container) -> PodFailure:
 
 def _last_event(events: list[Object], container: Container, reason: str) -> str:
     """Returns the message of the latest event with this reason about a container or its whole pod."""
-    matches = []
-    for event in events:
-        involved = event["involvedObject"]
-        if event.get("reason") != reason or involved.get("uid") != container.pod["metadata"]["uid"]:
-            continue
-
-        path = involved.get("fieldPath")
-        if not path or path.endswith(f"{{{container.name}}}"):
-            matches.append((event.get("lastTimestamp") or "", event.get("message", "")))
-
-    _, message = max(matches, default=("", ""))
-    return str(message)
+    return str(latest(container.pod, events, reason, container=container.name).get("message", ""))

@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.providers.twin.resources import BUILT_IN_GROUPS
-from pytest_k8sha.clusters.verbs.failures import NEVER, SOON
 from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.core.kubernetes.pod_diagnosis import NEVER, SOON
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.models.workloads.pod_references import Reference, references
 from pytest_k8sha.systems.helm.releases.containers import access

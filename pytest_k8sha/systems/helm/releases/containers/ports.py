@@ -9,10 +9,10 @@ from websocket import WebSocketException
 
 from pytest_k8sha.clusters.kube.streaming.execute import execute
 from pytest_k8sha.clusters.kube.streaming.forward import ERRORS, Forward
-from pytest_k8sha.clusters.verbs.failures import NEVER
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.kubernetes.pod_diagnosis import NEVER
 from pytest_k8sha.core.kubernetes.ports import port_number, tcp_ports
 from pytest_k8sha.core.text import listed
 

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.clusters.verbs import failures
-from pytest_k8sha.clusters.verbs.failures import NEVER, SOON
+from pytest_k8sha.core.kubernetes import pod_diagnosis
+from pytest_k8sha.core.kubernetes.pod_diagnosis import NEVER, SOON, Cause, Diagnosis
 
 REFUSED = (
     'failed to pull and unpack image "docker.io/library/shop:dev": failed to resolve reference: pull access denied, '
@@ -48,9 +48,9 @@ def ready(since: str) -> dict[str, Any]:
     }
 
 
-def only(found: Any) -> failures.Failure:
+def only(found: Any) -> Diagnosis:
     (failure,) = found
-    assert isinstance(failure, failures.Failure)
+    assert isinstance(failure, Diagnosis)
     return failure
 
 
@@ -77,7 +77,7 @@ def only(found: Any) -> failures.Failure:
 )
 def test_images_and_configuration(state: dict[str, Any], timeout: float) -> None:
     """A registry's refusal is certain at once, silence of a registry soon, and a Secret may come at any time."""
-    assert only(failures.of_pods([pod(state)], [], [])).timeout == timeout
+    assert only(pod_diagnosis.failures_of([pod(state)], [], [])).timeout == timeout
 
 
 def test_the_cause_of_an_older_kubelet() -> None:
@@ -89,7 +89,7 @@ def test_the_cause_of_an_older_kubelet() -> None:
         "lastTimestamp": T1,
     }
     state = waiting("ImagePullBackOff", 'Back-off pulling image "shop:dev"')
-    failure = only(failures.of_pods([pod(state)], [], [event]))
+    failure = only(pod_diagnosis.failures_of([pod(state)], [], [event]))
     assert failure.timeout == 0.0
     assert "pull access denied" in str(failure)
 
@@ -98,7 +98,7 @@ def test_the_cause_of_an_older_kubelet() -> None:
 def test_latest_is_always_pulled(image: str) -> None:
     """The remedy says so, and what to set: the node may have the image all along."""
     failure = only(
-        failures.of_pods([pod(waiting("ErrImagePull", REFUSED), image, "Always")], [], [])
+        pod_diagnosis.failures_of([pod(waiting("ErrImagePull", REFUSED), image, "Always")], [], [])
     )
     assert "the default of the tag latest" in failure.remedy
     assert "imagePullPolicy: IfNotPresent" in failure.remedy
@@ -120,7 +120,7 @@ def test_a_crash_loop(restarts: int, neighbours: list[dict[str, Any]], timeout: 
     crashed = pod(
         waiting("CrashLoopBackOff", "back-off 20s"), restartCount=restarts, lastState=last
     )
-    failure = only(failures.of_pods([crashed], neighbours, []))
+    failure = only(pod_diagnosis.failures_of([crashed], neighbours, []))
     assert failure.timeout == timeout
     assert "exit code 1" in str(failure)
     assert (failure.pod, failure.container) == ("shop-1", "shop")
@@ -146,7 +146,8 @@ def test_a_crash_loop_that_the_kubelet_reports_as_terminated(
         {"terminated": crash | end}, restartCount=2, lastState={"terminated": crash | earlier}
     )
     results = [
-        (failure.reason, failure.timeout) for failure in failures.of_pods([crashed], [crashed], [])
+        (failure.reason, failure.timeout)
+        for failure in pod_diagnosis.failures_of([crashed], [crashed], [])
     ]
     assert results == ([("CrashLoopBackOff", 0.0)] if loops else [])
 
@@ -156,7 +157,7 @@ def test_a_program_that_is_not_in_the_image() -> None:
     message = 'exec: "shopd": executable file not found in $PATH'
     last = {"terminated": {"exitCode": 128, "reason": "StartError", "message": message}}
     crashed = pod(waiting("RunContainerError", message), restartCount=0, lastState=last)
-    assert only(failures.of_pods([crashed], [], [])).timeout == 0.0
+    assert only(pod_diagnosis.failures_of([crashed], [], [])).timeout == 0.0
 
 
 def unscheduled(message: str) -> dict[str, Any]:
@@ -172,20 +173,20 @@ def unscheduled(message: str) -> dict[str, Any]:
 def test_a_pod_that_no_node_takes() -> None:
     """It is certain soon, unless a node, a volume, or room on the nodes is on its way."""
     full = unscheduled("0/2 nodes are available: 2 Insufficient cpu.")
-    assert only(failures.of_pods([full], [], [])).timeout == SOON
+    assert only(pod_diagnosis.failures_of([full], [], [])).timeout == SOON
     scaled = {
         "reason": "TriggeredScaleUp",
         "message": "pod triggered scale-up",
         "involvedObject": {"uid": "1"},
     }
-    assert only(failures.of_pods([full], [], [scaled])).timeout == NEVER
+    assert only(pod_diagnosis.failures_of([full], [], [scaled])).timeout == NEVER
     leaving = ready(T0)
     leaving["metadata"]["deletionTimestamp"] = T1
-    assert only(failures.of_pods([full], [leaving], [])).timeout == NEVER
+    assert only(pod_diagnosis.failures_of([full], [leaving], [])).timeout == NEVER
     unbound = unscheduled(
         "0/2 nodes are available: pod has unbound immediate PersistentVolumeClaims."
     )
-    assert only(failures.of_pods([unbound], [], [])).timeout == NEVER
+    assert only(pod_diagnosis.failures_of([unbound], [], [])).timeout == NEVER
 
 
 @pytest.mark.parametrize(
@@ -213,18 +214,20 @@ def test_pods_that_are_not_created(message: str, timeout: float) -> None:
         "message": message,
     }
     owner: dict[str, Any] = {"kind": "Deployment", "metadata": {"name": "shop", "uid": "2"}}
-    failure = failures.of_creation({**owner, "status": {"conditions": [condition]}}, [], [], [])
+    failure = pod_diagnosis.of_creation(
+        {**owner, "status": {"conditions": [condition]}}, [], [], []
+    )
     assert failure
-    assert (failure.timeout, failure.message) == (timeout, message)
+    assert (failure.timeout, failure.evidence) == (timeout, message)
     event = {
         "reason": "FailedCreate",
         "message": message,
         "involvedObject": {"uid": "2"},
         "lastTimestamp": T1,
     }
-    assert failures.of_creation(owner, [], [], [event]) == failure
+    assert pod_diagnosis.of_creation(owner, [], [], [event]) == failure
     made_since = {"metadata": {"creationTimestamp": "2026-01-01T10:05:00Z"}}
-    assert failures.of_creation(owner, [made_since], [], [event]) is None
+    assert pod_diagnosis.of_creation(owner, [made_since], [], [event]) is None
 
 
 @pytest.mark.parametrize(
@@ -248,4 +251,34 @@ def test_a_full_quota_only_delays_an_update_that_deletes_old_pods(
             ]
         },
     }
-    assert failures.of_creation(owner, [], [], []).timeout == timeout
+    assert pod_diagnosis.of_creation(owner, [], [], []).timeout == timeout
+
+
+def event(reason: str, message: str, **more: Any) -> dict[str, Any]:
+    about = {"uid": "1", **more}
+    return {"type": "Warning", "reason": reason, "message": message, "involvedObject": about}
+
+
+@pytest.mark.parametrize(
+    ("broken", "events", "cause"),
+    [
+        (unscheduled("0/2 nodes are available"), [], Cause.UNSCHEDULED),
+        (pod(waiting("ErrImagePull")), [], Cause.IMAGE),
+        (pod(waiting("CreateContainerConfigError")), [], Cause.CONFIGURATION),
+        (pod(waiting("CrashLoopBackOff")), [], Cause.CRASH),
+        (pod(waiting("ContainerCreating")), [event("FailedMount", "no disk")], Cause.VOLUME),
+        (pod(waiting("ContainerCreating")), [event("FailedMount", "", uid="2")], Cause.STARTING),
+        (pod({"running": {}}), [event("FailedMount", "no disk")], Cause.NOT_READY),
+    ],
+)
+def test_each_pod_that_is_down_has_a_cause(broken, events, cause) -> None:
+    """An event counts only for its own pod, and only until a container runs."""
+    assert pod_diagnosis.diagnose(broken, (), events).cause is cause
+
+
+def test_the_evidence_is_shown_only_redacted() -> None:
+    last = {"terminated": {"exitCode": 1, "reason": "Error", "message": "--password hunter2"}}
+    diagnosis = pod_diagnosis.diagnose(pod(waiting("CrashLoopBackOff"), lastState=last))
+
+    assert "hunter2" in diagnosis.evidence
+    assert "hunter2" not in f"{diagnosis} {diagnosis!r} {diagnosis.message} {diagnosis.summary}"
