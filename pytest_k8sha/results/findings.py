@@ -16,13 +16,15 @@ from hashlib import sha256
 from typing import Any
 
 from pytest_k8sha.core import text_subjects
+from pytest_k8sha.core.access import connections
+from pytest_k8sha.core.access.claims import Claim, stored_claims
 from pytest_k8sha.core.finding import Location, RootCause
 from pytest_k8sha.core.fix import Fix  # noqa: TC001 - pydantic reads the annotation
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.core.upgrade import finding_objects, finding_texts
 from pytest_k8sha.core.verdicts.judge import CONTROL
-from pytest_k8sha.results import connections, copies, searches
+from pytest_k8sha.results import copies, searches
 from pytest_k8sha.results.merge import recorded_result
 from pytest_k8sha.results.model import Finding, ReportModel, Result
 from pytest_k8sha.results.ownership.owners import namespace_of
@@ -131,13 +133,11 @@ class Offender:
         return stable(self.subject, foreign=True)
 
     @property
-    def claim(self) -> narrowing.Claim:
-        """The finding in the form that `narrowing` compares."""
+    def claim(self) -> Claim:
+        """The finding in the form in which it is compared with others."""
         binding = self.find(*BINDINGS)
         name = self.subject_with_sources
-        return narrowing.Claim(
-            name, self.code, self.cause, self.targets, binding.kind if binding else ""
-        )
+        return Claim(name, self.code, self.cause, self.targets, binding.kind if binding else "")
 
     def object_fields(self) -> dict[str, Any]:
         """Returns its object, related objects and location as JSON data."""
@@ -365,22 +365,22 @@ def _narrowed(
 ) -> dict[str, list[Offender]]:
     """Maps the id of each unmatched finding to the earlier findings that cover it, if any do."""
     checks = {new.check for new in unmatched}
-    before: dict[tuple[str, str, str], dict[narrowing.Claim, Offender]] = {}
-    now: dict[tuple[str, str, str], list[narrowing.Claim]] = {}
+    before: dict[tuple[str, str, str], dict[Claim, Offender]] = {}
+    now: dict[tuple[str, str, str], list[Claim]] = {}
     for old in earlier:
         if old.check in checks:
-            for claim in narrowing.claims(*old.claim):
-                key = old.check, old.cluster, narrowing.holder(claim)
+            for claim in stored_claims(*old.claim):
+                key = old.check, old.cluster, claim.holder
                 before.setdefault(key, {})[claim] = old
 
     for new in current:
         if new.check in checks:
-            key = new.check, new.cluster, narrowing.holder(new.claim)
+            key = new.check, new.cluster, new.claim.holder
             now.setdefault(key, []).append(new.claim)
 
     matches = {}
     for new in unmatched:
-        key = new.check, new.cluster, narrowing.holder(new.claim)
+        key = new.check, new.cluster, new.claim.holder
         claims = narrowing.covering(new.claim, list(before.get(key, ())), now[key])
         if claims:
             matches[new.id] = sorted(

@@ -124,6 +124,13 @@ def without_count(code: str) -> tuple[str, int]:
     return (listed, int(count)) if count.isdecimal() else (code, 0)
 
 
+def first_rule(code: str) -> tuple[str, str]:
+    """Splits ``public-binding:SUBJECT:VERBS:RESOURCES``, which has only the first rule of the role."""
+    rest, _, resources = code.rpartition(":")
+    subject, _, verbs = rest.rpartition(":")
+    return subject, f"{verbs} {resources}"
+
+
 def granted_by(cause: str) -> tuple[str, str]:
     """Returns the kind of binding and the role in the RBAC authorizer's reason, which the stored text quotes."""
     grant = GRANT.search(cause)

@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.access.claims import Claim
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.upgrade import lint_baselines
@@ -64,8 +65,8 @@ class Entry:
             return True
 
         # A code can list values, such as the missing requests. Fewer of them are no new finding.
-        earlier = narrowing.Claim(self.name, self.code)
-        later = narrowing.Claim(other.name, other.code)
+        earlier = Claim(self.name, self.code)
+        later = Claim(other.name, other.code)
         return bool(narrowing.covering(later, [earlier], [later]))
 
     def _is_same_object(self, other: Entry) -> bool:

@@ -12,6 +12,7 @@ from pytest_k8sha.results.tracking import narrowing
 if TYPE_CHECKING:
     from datetime import date
 
+    from pytest_k8sha.core.access.claims import Claim
     from pytest_k8sha.results.exceptions.rules import KnownProblem, Rule
 
 
@@ -56,15 +57,15 @@ def covering(
 def _broader(
     offender: Offender,
     findings: Iterable[Offender],
-    claims: list[tuple[narrowing.Claim, Rule]],
+    claims: list[tuple[Claim, Rule]],
     today: date,
 ) -> list[Rule]:
     """Returns the exceptions that together cover a narrowed finding; expired ones only if the others do not suffice."""
     if not claims:
         return []
 
-    holder = narrowing.holder(offender.claim)
-    current = [other.claim for other in findings if narrowing.holder(other.claim) == holder]
+    holder = offender.claim.holder
+    current = [other.claim for other in findings if other.claim.holder == holder]
     unexpired = [(claim, rule) for claim, rule in claims if rule.until >= today]
     for usable in (unexpired, claims):
         broader = narrowing.covering(offender.claim, [claim for claim, _ in usable], current)

@@ -24,16 +24,17 @@ from pydantic import (
 )
 
 from pytest_k8sha.core import text_files
+from pytest_k8sha.core.access import connections
+from pytest_k8sha.core.access.claims import Claim, stored_claims
 from pytest_k8sha.core.catalogue.check_index import prefixes_of
 from pytest_k8sha.core.catalogue.tags import Tag
 from pytest_k8sha.core.plan_file import Date, PlanModel
 from pytest_k8sha.core.upgrade import finding_texts
 from pytest_k8sha.core.yaml_io import is_blank, models
-from pytest_k8sha.results import chart_versions, connections
+from pytest_k8sha.results import chart_versions
 from pytest_k8sha.results.findings import INCONCLUSIVE, Offender, cause_of, foreign_clusters, stable
 from pytest_k8sha.results.labels import listed
 from pytest_k8sha.results.problems import Problem, symptoms
-from pytest_k8sha.results.tracking import narrowing
 
 if TYPE_CHECKING:
     from datetime import date
@@ -285,7 +286,7 @@ class Rule(FindingPattern):
 
         return bool(offender.code) and finding_texts.has_code(subject, cause, offender.code)
 
-    def claims(self, offender: Offender, *, foreign: bool) -> list[narrowing.Claim]:
+    def claims(self, offender: Offender, *, foreign: bool) -> list[Claim]:
         """Returns what the exception accepts, for comparison with a finding that it does not cover exactly."""
         name = stable(self.subject, foreign=foreign).replace(r"\*", "*")
         if self.code and self.fits(offender, foreign=foreign):
@@ -294,10 +295,8 @@ class Rule(FindingPattern):
         # An entry of `findings` has no cause, which would name the binding, but the object of its problem is that.
         binding_kind = "ClusterRoleBinding" if self.object.startswith("ClusterRoleBinding ") else ""
         code = stable(self.code, foreign=foreign)
-        claims = narrowing.claims(name, code, self.cause, self.targets, binding_kind)
-        return [
-            claim for claim in claims if narrowing.holder(claim) == narrowing.holder(offender.claim)
-        ]
+        claims = stored_claims(name, code, self.cause, self.targets, binding_kind)
+        return [claim for claim in claims if claim.holder == offender.claim.holder]
 
     def same_finding(self, other: Rule) -> bool:
         """Whether two exceptions are for the same finding or problem, whatever their dates, owners and reasons."""

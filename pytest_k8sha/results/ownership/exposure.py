@@ -7,9 +7,10 @@ from dataclasses import replace
 from itertools import product
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.access import permissions
+from pytest_k8sha.core.access.claims import Claim
 from pytest_k8sha.core.model import UNASSIGNED, ObjectRef, Verdict
 from pytest_k8sha.results.model import Finding
-from pytest_k8sha.results.tracking.narrowing import grants_any
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.ownership.owners import Owners
@@ -40,7 +41,9 @@ def exposes(
     # The first related namespace is the one that was reviewed. The account's own namespace follows it.
     reviewed = next((ref.name for ref in related if ref.kind == "Namespace"), "")
     applies = reviewed == namespace or any(ref.kind == "ClusterRoleBinding" for ref in related)
-    return applies and access in CODES and grants_any(name, code, CODES[access][1])
+    if not applies or access not in CODES:
+        return False
+    return Claim(name, code).access.grants_any(permissions.parse(CODES[access][1]))
 
 
 def findings(

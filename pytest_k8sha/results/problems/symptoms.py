@@ -11,7 +11,6 @@ from pytest_k8sha.results.problems import joining
 from pytest_k8sha.results.problems.cause_table import Cause, cause_table
 from pytest_k8sha.results.problems.model import Consequence, Problem
 from pytest_k8sha.results.problems.objects import problem_object
-from pytest_k8sha.results.tracking import narrowing
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.findings import Offender
@@ -33,7 +32,7 @@ def is_implied(finding: Offender, name: str) -> bool:
     if cause is None or row is None or not finding.subject or cause.object == "binding":
         return False
 
-    lists_access = finding.targets or narrowing.holder(finding.claim) != finding.name
+    lists_access = finding.targets or finding.claim.holder != finding.name
     if lists_access and not finding.code.startswith(_ALL_PORTS):
         return False
 

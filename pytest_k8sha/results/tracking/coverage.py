@@ -6,10 +6,10 @@ from collections.abc import Collection, Iterable
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import text_subjects
+from pytest_k8sha.core.access import connections
 from pytest_k8sha.core.finding import NOT_APPLICABLE
 from pytest_k8sha.core.model import PLATFORM, ObjectRef, Verdict
 from pytest_k8sha.core.upgrade import finding_texts
-from pytest_k8sha.results import connections
 from pytest_k8sha.results.findings import Offender, stable
 from pytest_k8sha.results.not_checked.open_results import has_failed_control
 from pytest_k8sha.results.tracking.unread import Unread
