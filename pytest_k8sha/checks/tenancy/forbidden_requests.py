@@ -129,11 +129,11 @@ def cluster_list(plural: str, path: str) -> Attempt:
     return Attempt(f"list the {plural} of the cluster", "GET", path, query={"limit": 1}, code=code)
 
 
-def review(persona: Persona, pair: Pair, namespace: str = "") -> tuple[bool, str]:
+def review(persona: Persona, pair: Pair, namespace: str = "") -> tuple[bool, grants.Explanation]:
     """Returns whether the persona has the permission, and the rule that grants it."""
     may, reason = authorize(persona, **vars(pair), namespace=namespace)
     if not may:
-        return False, reason
+        return False, grants.Explanation(reason)
 
     scan = Scan(persona, namespace, [(pair, reason)])
     trace_bindings([scan])
@@ -141,13 +141,13 @@ def review(persona: Persona, pair: Pair, namespace: str = "") -> tuple[bool, str
     return True, grants.explain(persona.cluster, traced_reason, pair)
 
 
-def explain_allowed(persona: Persona, pair: Pair, namespace: str = "") -> str:
+def explain_allowed(persona: Persona, pair: Pair, namespace: str = "") -> grants.Explanation:
     """Returns the rule that allowed a request, or why the access review failed. The request was still allowed."""
     try:
-        _, reason = review(persona, pair, namespace)
+        _, explanation = review(persona, pair, namespace)
     except K8shaError as error:
-        return str(error)
-    return reason
+        return grants.Explanation(str(error))
+    return explanation
 
 
 def author(tenant: Tenant, resource: str, group: str = "") -> Persona | None:
@@ -181,12 +181,13 @@ def forbid(
         judge.passed(name, observation)
         return
 
-    def report_allowed(observation: str, reason: str, remedy: str) -> None:
+    def report_allowed(observation: str, explanation: grants.Explanation, remedy: str) -> None:
+        reason = explanation.text
         judge.failed(
             name,
             seen=observation,
             rule=rule,
-            remedy=remedy or _default_remedy(reason),
+            remedy=remedy or _default_remedy(explanation),
             name=str(persona) if attempt.code else "",
             code=attempt.code,
             title=_title(attempt, reason),
@@ -197,14 +198,14 @@ def forbid(
     def judge_by_review(end: str, error: RequestError) -> None:
         # The review is about the request as the persona itself, who may always create a SelfSubjectReview.
         impersonates = any(header.lower().startswith("impersonate-") for header in attempt.headers)
-        may, reason = (
-            (False, "") if impersonates else review(persona, attempt.pair, attempt.namespace)
-        )
-        if may:
-            message = f"the authoriser let it through ({reason}); it was {end}, which does not protect the cluster"
-            report_allowed(message, reason, remedy)
-        else:
-            judge.inconclusive(name, f"an error is not a denial: {error}")
+        if not impersonates:
+            may, reason = review(persona, attempt.pair, attempt.namespace)
+            if may:
+                message = f"the authoriser let it through ({reason}); it was {end}, which does not protect the cluster"
+                report_allowed(message, reason, remedy)
+                return
+
+        judge.inconclusive(name, f"an error is not a denial: {error}")
 
     try:
         answer = attempt.send(persona.client)
@@ -240,12 +241,12 @@ def forbid(
             judge.skipped(name, skip_reason)
             return
         if attempt.pair.resource == "namespaces" and attempt.pair.verb == "patch":
-            remedy = remedy or metadata_remedy(persona.cluster, reason)
+            remedy = remedy or metadata_remedy(persona.cluster, reason.text)
 
         proof = attempt.proof(answer)
         outcome = f"it went through: {proof}" if proof else "it went through"
         report_allowed(
-            f"{outcome} ({reason or 'although SubjectAccessReview denies it'})", reason, remedy
+            f"{outcome} ({reason.text or 'although SubjectAccessReview denies it'})", reason, remedy
         )
 
 
@@ -400,7 +401,7 @@ def forbid_rights(
 
             scoped.failed(
                 subject,
-                seen=explanation,
+                seen=explanation.text,
                 rule=rule,
                 remedy=remedy or _default_remedy(explanation),
                 name=f"{persona}: {resource} {scope_of(scan.spaces)}",
@@ -418,7 +419,7 @@ def forbid_rights(
 
 def _choose_grant(
     persona: Persona, granted: Mapping[Pair, str], usual: Collection[str]
-) -> tuple[str, str, str]:
+) -> tuple[str, grants.Explanation, str]:
     """Returns the review's reason for the grant to report, its explanation, and why to skip it.
 
     The last is empty unless every grant comes from a built-in role in a ``usual`` namespace.
@@ -437,7 +438,7 @@ def _report_named_object(judge: Judge, scan: Scan, pair: Pair, reason: str, reme
     judge.failed(
         f"{persona}: {pair.verb} {pair.what} {format_namespaces(scan.spaces)}",
         seen=reason,
-        remedy=remedy or _default_remedy(reason),
+        remedy=remedy or _default_remedy(grants.Explanation(reason)),
         name=f"{persona}: {pair.what} {scope_of(scan.spaces)}",
         code=f"permission-granted:{pair.verb}",
         namespace=permission_findings.namespace_for(persona, reason),
@@ -531,5 +532,5 @@ def positive_controls(judge: Judge, client: Client, attempts: Iterable[Attempt])
     return all(positive_control(judge, client, attempt) for attempt in attempts)
 
 
-def _default_remedy(reason: str) -> str:
-    return permission_findings.remedy(reason) if reason else ""
+def _default_remedy(explanation: grants.Explanation) -> str:
+    return permission_findings.remedy(explanation) if explanation.text else ""

@@ -52,12 +52,6 @@ _MAX_RELEASE_NAME = 53
 """helm refuses a longer name."""
 
 
-class OptionalFile(str):
-    """The name of a values file that is left out if it does not exist."""
-
-    __slots__ = ()
-
-
 @dataclass(frozen=True)
 class Release:
     """How a controller, such as Flux or Argo CD, deploys a folder.
@@ -70,6 +64,7 @@ class Release:
     - ``recursive`` means that the subfolders of a plain folder are deployed too.
     - ``obstacle`` says why the linter cannot reproduce the release; empty if it can.
     - ``builds_folders`` means that the controller also runs kustomize on a folder without a kustomization file.
+    - ``optional_files`` are the files of ``values`` that are left out if they do not exist.
     """
 
     path: str | None = None
@@ -81,6 +76,7 @@ class Release:
     recursive: bool = True
     obstacle: str = ""
     builds_folders: bool = True
+    optional_files: Sequence[str] = ()
 
 
 Objects = Callable[[str], Sequence[dict[str, Any]]]
@@ -148,11 +144,7 @@ def _render_chart(package: Package, folder: Path, release: Release, scratch: Pat
     else:
         has_other_values = package.is_dependency
 
-    absent = [
-        name
-        for name in release.values
-        if isinstance(name, OptionalFile) and not (folder / name).is_file()
-    ]
+    absent = [name for name in release.optional_files if not (folder / name).is_file()]
     values = [layer for layer in release.values if layer not in absent]
     outcome = Chart(folder, values, helm, scratch, is_deployed, has_other_values).render()
 

@@ -4,13 +4,14 @@ The RBAC authorizer gives a reason such as this one, where ``shop`` is the names
 
     RBAC: allowed by RoleBinding "devs/shop" of ClusterRole "edit" to Group "developers"
 
-`explain` extends a reason with the matching rule, and `origin_in` reads the result.
+`explain` extends a reason with the matching rule, and says where that comes from.
 """
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pytest_k8sha.core.errors import K8shaError
@@ -55,13 +56,6 @@ DEFAULT_BINDINGS = WithDistributions(_KUBERNETES_BINDINGS, lambda distribution: 
 """The roles that Kubernetes, kubeadm and distributions bind to everybody, with the subjects. Clients need them."""
 
 
-class _Explanation(str):
-    """A reason of the authorizer that `explain` extended. It keeps the origin of the rule as data."""
-
-    __slots__ = ("origin",)
-    origin: _Origin
-
-
 class _Origin(NamedTuple):
     """Where the rule of a role comes from."""
 
@@ -76,9 +70,15 @@ class _Origin(NamedTuple):
         return f"{text}, of Kubernetes itself" if self.is_default else text
 
 
-def origin_in(reason: str) -> _Origin:
-    """Returns where the rule comes from, if `explain` has extended the reason."""
-    return reason.origin if isinstance(reason, _Explanation) else _Origin()
+@dataclass(frozen=True)
+class Explanation:
+    """Why a request is allowed: the reason of the authorizer, with the matching rule if that was found."""
+
+    text: str
+    origin: _Origin = field(default_factory=_Origin)
+
+    def __str__(self) -> str:
+        return self.text
 
 
 def objects_in(reason: str) -> tuple[ObjectRef, ...]:
@@ -126,26 +126,24 @@ def granted_by(reason: str) -> tuple[str, str, str] | None:
     return binding.namespace, binding.name, authorizer_name(subject)
 
 
-def explain(cluster: ConnectedCluster, reason: str, pair: Pair | None = None) -> str:
+def explain(cluster: ConnectedCluster, reason: str, pair: Pair | None = None) -> Explanation:
     """Extends the reason with the rule that matches ``pair``, if any, and the role that it is aggregated from."""
     grant = RBAC_REASON.search(reason)
     if not grant or pair is None:
-        return reason
+        return Explanation(reason)
 
     # The reason names a RoleBinding as "BINDING/NAMESPACE", and its Role is in that namespace.
     namespace = grant["name"].partition("/")[2] if grant["role"] == "Role" else ""
     try:
         role = cluster.resource(_API, grant["role"]).find(grant["rolename"], namespace)
     except K8shaError:
-        return reason
+        return Explanation(reason)
 
     for data in (role or {}).get("rules") or []:
         if Rule.of(data).matches(pair):
             origin = _origin_of_rule(cluster, role or {}, pair)
-            explanation = _Explanation(f"{reason}, by the rule {format_rule(data)}{origin}")
-            explanation.origin = origin
-            return explanation
-    return reason
+            return Explanation(f"{reason}, by the rule {format_rule(data)}{origin}", origin)
+    return Explanation(reason)
 
 
 def _origin_of_rule(cluster: ConnectedCluster, role: dict[str, Any], pair: Pair) -> _Origin:

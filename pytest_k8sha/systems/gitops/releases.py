@@ -7,7 +7,7 @@ from typing import Any
 
 from pytest_k8sha.core.yaml_io import tree
 from pytest_k8sha.extension import ReleaseKind
-from pytest_k8sha.lint.sources.renderers import LocalReleaseKind, Objects, OptionalFile, Release
+from pytest_k8sha.lint.sources.renderers import LocalReleaseKind, Objects, Release
 
 BOOTSTRAP = "flux-system"
 """The GitRepository that ``flux bootstrap`` creates for the repository itself."""
@@ -43,8 +43,7 @@ def of_helm_release(obj: dict[str, Any], objects: Objects) -> Release:
         return Release(namespace=namespace)
 
     values: list[Any] = [posixpath.relpath(file, path) for file in chart.get("valuesFiles") or []]
-    if chart.get("ignoreMissingValuesFiles"):
-        values = [OptionalFile(file) for file in values]
+    optional_files = tuple(values) if chart.get("ignoreMissingValuesFiles") else ()
 
     obstacle = "its HelmRelease has postRenderers" if spec.get("postRenderers") else ""
     for reference in spec.get("valuesFrom") or []:
@@ -59,7 +58,9 @@ def of_helm_release(obj: dict[str, Any], objects: Objects) -> Release:
     elif spec.get("targetNamespace"):
         name = f"{namespace}-{name}"
 
-    return Release(path, namespace, str(name), values=values, obstacle=obstacle)
+    return Release(
+        path, namespace, str(name), values=values, obstacle=obstacle, optional_files=optional_files
+    )
 
 
 def _parse_values(text: str | None) -> list[Any]:

@@ -397,7 +397,11 @@ def _judge_scan(judge: Judge, cluster: Cluster, persona_scan: Scan, spaces: Sequ
 
 
 def _remedy(
-    persona: Persona, explanation: str, grant: Sequence[ObjectRef], *, only_reads: bool
+    persona: Persona,
+    explanation: grants.Explanation,
+    grant: Sequence[ObjectRef],
+    *,
+    only_reads: bool,
 ) -> str:
     """Returns how to revoke a permission. A controller in a tenant's namespace may need it.
 

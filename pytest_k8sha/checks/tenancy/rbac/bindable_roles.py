@@ -62,11 +62,12 @@ def _judge_role(
         judge.passed(subject, "the role adds no permission that a tenant must not have")
         return
 
-    is_allowed, reason = review(persona, bind, namespace)
+    is_allowed, explanation = review(persona, bind, namespace)
     if not is_allowed:
         judge.passed(subject, "an access review denies it")
         return
 
+    reason = explanation.text
     grant = grants.objects_in(reason)
     title = ""
     if grant:

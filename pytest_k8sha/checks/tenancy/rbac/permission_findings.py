@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.models.rbac.grants import DEFAULT_BINDINGS, RBAC_REASON, granted_by, origin_in
+from pytest_k8sha.models.rbac.grants import DEFAULT_BINDINGS, RBAC_REASON, Explanation, granted_by
 from pytest_k8sha.models.rbac.rbac_rules import FOR_USERS
 from pytest_k8sha.models.workloads.namespaces import is_system
 
@@ -30,14 +30,14 @@ def namespace_for(persona: Persona, reason: str) -> str:
     return responsible(grant[0] if grant else "", persona.home)
 
 
-def usual_in(namespaces: Collection[str], reason: str) -> str:
+def usual_in(namespaces: Collection[str], explanation: Explanation) -> str:
     """Returns why a permission is acceptable in the holder's own namespaces: a user-facing role of Kubernetes grants it
     there. Empty for any other permission."""
-    grant = RBAC_REASON.search(reason)
+    grant = RBAC_REASON.search(explanation.text)
     if (
         not grant
         or grant["binding"] != "RoleBinding"
-        or not origin_in(reason).is_default
+        or not explanation.origin.is_default
         or grant["rolename"] not in FOR_USERS
     ):
         return ""
@@ -50,11 +50,11 @@ def usual_in(namespaces: Collection[str], reason: str) -> str:
     )
 
 
-def remedy(reason: str) -> str:
+def remedy(explanation: Explanation) -> str:
     """Returns what to change: the rule if the binding is the tenant's own, otherwise the binding."""
     # The authorizer puts the namespace after a name, and reports put it first.
     grant = RBAC_REASON.search(
-        re.sub(r'(RoleBinding|ServiceAccount) "([^"/]+)/([^"]+)"', r'\1 "\3/\2"', reason)
+        re.sub(r'(RoleBinding|ServiceAccount) "([^"/]+)/([^"]+)"', r'\1 "\3/\2"', explanation.text)
     )
     if not grant:
         return "revoke the permission in the cluster's authorizer that grants it"
@@ -63,7 +63,7 @@ def remedy(reason: str) -> str:
     is_default_binding = f"{grant['subject']} {grant['who']}" in DEFAULT_BINDINGS.get(
         grant["rolename"], ()
     )
-    origin = origin_in(reason)
+    origin = explanation.origin
     if origin.is_default and not is_default_binding:
         return (
             f'bind {grant["subject"]} "{grant["who"]}" by {grant["binding"]} "{grant["name"]}" to a role of your own '

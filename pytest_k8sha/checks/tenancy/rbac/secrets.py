@@ -94,7 +94,7 @@ def _judge_read(judge: Judge, persona: Persona, verb: str, secret: Object) -> No
     reason = explain_allowed(persona, Pair(verb, "", "secrets"), namespace)
     explanation = (
         f"{reason}. {permission_findings.remedy(reason)}"
-        if reason
+        if reason.text
         else "although SubjectAccessReview denies it. "
     )
     judge.failed(
@@ -102,7 +102,7 @@ def _judge_read(judge: Judge, persona: Persona, verb: str, secret: Object) -> No
         seen=f"the secrets of {namespace} were read by {verb}: {explanation}",
         name=f"{persona} in {namespace}",
         code=f"secrets-readable:{verb}",
-        related=grants.objects_in(reason),
+        related=grants.objects_in(reason.text),
     )
 
 

@@ -272,7 +272,7 @@ def judge_existence(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
         elif statuses[0] in {200, 403} and statuses[1] in {403, 404}:
             reason = explain_allowed(
                 persona, Pair("get", "", "namespaces", name=namespace), namespace
-            )
+            ).text
             scoped.failed(
                 subject,
                 seen=f"the answer is {statuses[0]}, and for a namespace that does not exist it is {statuses[1]}"

@@ -20,6 +20,7 @@ from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.models.rbac.access import Pair, review_access
+from pytest_k8sha.models.rbac.grants import Explanation
 from pytest_k8sha.models.tenants import impersonation
 from pytest_k8sha.models.tenants.tenant import Persona, Tenant, authorize
 from tests import detection
@@ -672,7 +673,7 @@ def remedy_for_running_account(*, only_reads, **metadata):
         ObjectRef("ClusterRoleBinding", "readers"),
         ObjectRef("ServiceAccount", "ci-deployer", "acme"),
     ]
-    return access_matrix._remedy(persona, "", grant, only_reads=only_reads)
+    return access_matrix._remedy(persona, Explanation(""), grant, only_reads=only_reads)
 
 
 def test_the_remedy_for_a_reader_keeps_the_other_subjects_of_its_cluster_role_binding():

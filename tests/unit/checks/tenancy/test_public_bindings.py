@@ -18,6 +18,7 @@ from pytest_k8sha.lint.manifest_rules import tenancy_rules
 from pytest_k8sha.lint.manifest_set import ManifestSet
 from pytest_k8sha.lint.sources import objects
 from pytest_k8sha.lint.sources.files import Text
+from pytest_k8sha.models.rbac.grants import Explanation
 from tests.unit.uncached import uncached
 
 ANONYMOUS, UNAUTHENTICATED = "User system:anonymous", "Group system:unauthenticated"
@@ -192,7 +193,7 @@ def test_a_widened_default_role_fails_and_keeps_its_binding() -> None:
     for remedy in (
         finding.remedy,
         result.remedy,
-        permission_findings.remedy(f"{reason}, of Kubernetes itself"),
+        permission_findings.remedy(Explanation(f"{reason}, of Kubernetes itself")),
     ):
         assert "keep the binding" in remedy
     assert linted(DISCOVERY) == []

@@ -125,7 +125,9 @@ ROLES = [EDIT, role("system:aggregate-to-edit", ACT, **DEFAULTS), role("team-rol
 REASON = 'RBAC: allowed by RoleBinding "devs/acme" of ClusterRole "edit" to Group "acme:devs"'
 
 
-def explained(pair: Pair, reason: str = REASON, roles: list[dict[str, Any]] = ROLES) -> str:
+def explained(
+    pair: Pair, reason: str = REASON, roles: list[dict[str, Any]] = ROLES
+) -> grants.Explanation:
     cluster: Any = SimpleNamespace(
         resource=lambda *_: SimpleNamespace(find=lambda *_: EDIT),
         snapshot=SimpleNamespace(list=lambda *_: roles),
@@ -137,7 +139,7 @@ def test_the_remedy_names_the_role_that_a_rule_is_aggregated_from() -> None:
     """Taken out of the aggregating role, the rule is there again within a second
     (https://kubernetes.io/docs/reference/access-authn-authz/rbac/#aggregated-clusterroles)."""
     reason = explained(Pair("escalate", "rbac.authorization.k8s.io", "roles"))
-    assert 'aggregates from ClusterRole "team-roles"' in reason
+    assert 'aggregates from ClusterRole "team-roles"' in reason.text
     assert 'from ClusterRole "team-roles"' in permission_findings.remedy(reason)
     assert permission_findings.usual_in(["acme"], reason) == ""
 
@@ -145,7 +147,9 @@ def test_the_remedy_names_the_role_that_a_rule_is_aggregated_from() -> None:
 def test_the_source_of_a_rule_is_found_if_roles_aggregate_each_other() -> None:
     cycle = [{**role(name), "aggregationRule": EDIT["aggregationRule"]} for name in ("a", "b")]
     pair = Pair("escalate", "rbac.authorization.k8s.io", "roles")
-    assert 'aggregates from ClusterRole "team-roles"' in explained(pair, roles=[*cycle, *ROLES])
+    assert (
+        'aggregates from ClusterRole "team-roles"' in explained(pair, roles=[*cycle, *ROLES]).text
+    )
 
 
 def test_a_role_of_kubernetes_is_right_in_a_tenants_own_namespace() -> None:
@@ -169,6 +173,8 @@ def test_the_name_of_a_subject_cannot_make_a_rule_one_of_kubernetes() -> None:
 @pytest.mark.parametrize(("kind", "shown"), [("ServiceAccount", "shop/ci"), ("Group", "ci/shop")])
 def test_a_remedy_puts_the_namespace_before_the_name(kind: str, shown: str) -> None:
     remedy = permission_findings.remedy(
-        f'RBAC: allowed by RoleBinding "deploy/shop" of Role "deploy" to {kind} "ci/shop"'
+        grants.Explanation(
+            f'RBAC: allowed by RoleBinding "deploy/shop" of Role "deploy" to {kind} "ci/shop"'
+        )
     )
     assert f'{kind} "{shown}" from RoleBinding "shop/deploy"' in remedy
