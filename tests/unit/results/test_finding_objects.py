@@ -14,6 +14,7 @@ from types import SimpleNamespace
 import pytest
 
 from pytest_k8sha import results as reports
+from pytest_k8sha.checks.availability import workloads
 from pytest_k8sha.checks.availability.workloads.disruptions import budgets
 from pytest_k8sha.core.catalogue.check_index import bundled_checks
 from pytest_k8sha.core.catalogue.declaration import Cause, spec_of
@@ -25,7 +26,6 @@ from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.core.safety.redact import Redactor
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.experiments.backups.plan import Plan
-from pytest_k8sha.models import workloads
 from pytest_k8sha.models.workloads import inventory
 from pytest_k8sha.models.workloads.model import Inventory, Workload
 from pytest_k8sha.nightly.baseline import ClusterBaseline
