@@ -21,9 +21,6 @@ if TYPE_CHECKING:
         CertificateIssuer,
         TlsHost,
     )
-    from pytest_k8sha.checks.availability.stateful.storage import (
-        StorageHealthRule as StorageHealthRule,
-    )
     from pytest_k8sha.checks.restore.databases.dump_restore import DumpRestore as DumpRestore
     from pytest_k8sha.checks.restore.databases.dump_stores import DumpBucket
     from pytest_k8sha.checks.restore.databases.restorable import (
@@ -160,6 +157,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.models.workloads.operators import WorkloadOperator as WorkloadOperator
     from pytest_k8sha.models.workloads.resource_checks import Problem as Problem
     from pytest_k8sha.models.workloads.resource_checks import resource_check as resource_check
+    from pytest_k8sha.models.workloads.storage_health import StorageHealthRule as StorageHealthRule
 
     begin_fault = begin
     end_fault = end

@@ -8,11 +8,11 @@ from pathlib import Path
 from click.testing import CliRunner
 
 from pytest_k8sha.checks import mutants
-from pytest_k8sha.checks.availability.control_plane.control_plane_thresholds import GOALS
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.core.catalogue import permissions
 from pytest_k8sha.core.catalogue.declaration import Catalogue
 from pytest_k8sha.core.tables import markdown_table
+from pytest_k8sha.experiments.probes.control_plane_thresholds import GOALS
 from pytest_k8sha.experiments.probes.traffic_thresholds import DEFAULTS
 
 ROOT = Path(__file__).resolve().parents[2]

@@ -24,11 +24,11 @@ def recover(*, dry_run: bool, as_json: bool) -> None:
     A killed drill is rolled back, and its record says so. Active runs are not touched, also in other containers.
     The exit code is 3 when something could not be removed.
     """
-    from pytest_k8sha.checks.undo_handlers import WAYS
     from pytest_k8sha.clusters.cleanup.recover import Recovered
     from pytest_k8sha.clusters.cleanup.recover import recover as clean_up
     from pytest_k8sha.clusters.providers.registry import Registry
     from pytest_k8sha.core import temporary
+    from pytest_k8sha.experiments.undo_handlers import WAYS
 
     with console.working("looking for runs that were killed") as progress:
         runs = _recover_drills(progress, dry_run=dry_run)

@@ -240,7 +240,7 @@ class ClusterSpec(BaseModel):
             remedy = "use the provider kind, or push them to a registry that the nodes reach"
             raise UsageError(problem, value=", ".join([*self.build, *self.images]), remedy=remedy)
 
-        if self.chaos_mesh and not hasattr(provider, "install_chaos_mesh"):
+        if self.chaos_mesh and not hasattr(provider, "chaos_mesh_values"):
             raise UsageError(
                 "the key chaos_mesh needs a kind cluster",
                 value=self.provider,

@@ -10,7 +10,6 @@ from contextlib import ExitStack, contextmanager
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.api.fleet import Fleet
-from pytest_k8sha.checks.undo_handlers import WAYS
 from pytest_k8sha.clusters.cleanup import undo
 from pytest_k8sha.clusters.cleanup.recover import sweep
 from pytest_k8sha.clusters.cleanup.undo_names import HOME, PATCH
@@ -24,6 +23,7 @@ from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.drills.continuity.cluster_facts import NODE_CAPABILITIES
 from pytest_k8sha.experiments.faults.lock import ClusterLock
+from pytest_k8sha.experiments.undo_handlers import WAYS
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster

@@ -5,7 +5,6 @@ from __future__ import annotations
 import threading
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.checks.undo_handlers import WAYS
 from pytest_k8sha.clusters.cleanup import recover as runs
 from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.clusters.run import RunFolder
@@ -22,6 +21,7 @@ from pytest_k8sha.drills.environment import Environment
 from pytest_k8sha.drills.executor import Executor
 from pytest_k8sha.drills.recorder import Recorder
 from pytest_k8sha.drills.spec import step_id
+from pytest_k8sha.experiments.undo_handlers import WAYS
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.base import Progress

@@ -108,7 +108,7 @@ def fleet_overview(_k8sha: Session) -> Overview:
             for status in fleet_overview.statuses:
                 assert status.is_reachable, f"{status.name}: {status.failure}"
     """
-    from pytest_k8sha.checks.failover.fleet import look
+    from pytest_k8sha.api.overview import look
 
     return look(_k8sha.fleet)
 

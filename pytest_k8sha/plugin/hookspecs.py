@@ -9,13 +9,13 @@ import pytest
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.fleet import Fleet
-    from pytest_k8sha.checks.availability.networking.ingress_controllers import Finder
-    from pytest_k8sha.checks.availability.stateful.storage import StorageHealthRule
     from pytest_k8sha.clusters.providers.base import Provider
     from pytest_k8sha.experiments.databases.operators import DatabaseOperator
     from pytest_k8sha.experiments.faults.engines.registry import Engines
     from pytest_k8sha.experiments.federation.engines import Make
+    from pytest_k8sha.models.routes.ingress_classes import Finder
     from pytest_k8sha.models.tenants.tenant import TenancyModel
+    from pytest_k8sha.models.workloads.storage_health import StorageHealthRule
 
 
 @pytest.hookspec
@@ -49,13 +49,13 @@ def pytest_k8sha_stateful_plugs(config: pytest.Config) -> Sequence[DatabaseOpera
 @pytest.hookspec
 def pytest_k8sha_storage_systems(config: pytest.Config) -> Sequence[StorageHealthRule]:  # type: ignore[empty-body]
     """Return additional storage systems with their rules, each a
-    `pytest_k8sha.checks.availability.stateful.storage.StorageHealthRule`."""
+    `pytest_k8sha.extension.StorageHealthRule`."""
 
 
 @pytest.hookspec
 def pytest_k8sha_ingress_finders(config: pytest.Config) -> Sequence[Finder]:  # type: ignore[empty-body]
     """Return additional functions that find the Service of an ingress controller. They run before the built-in ones.
-    See `pytest_k8sha.checks.availability.networking.ingress_controllers.Finder`."""
+    See `pytest_k8sha.models.routes.ingress_classes.Finder`."""
 
 
 @pytest.hookspec

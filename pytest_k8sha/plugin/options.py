@@ -358,10 +358,10 @@ class Options:
     @classmethod
     def of(cls, config: pytest.Config) -> Options:
         """Reads the options; the command line overrides the ini file. Raises `pytest_k8sha.core.errors.UsageError`."""
-        from pytest_k8sha.checks.availability.control_plane.control_plane_thresholds import (
+        from pytest_k8sha.core.network.registry_hosts import registries
+        from pytest_k8sha.experiments.probes.control_plane_thresholds import (
             read as read_goals,
         )
-        from pytest_k8sha.core.network.registry_hosts import registries
 
         option = config.option
         clusters, fleet = _clusters_or_fleet(config)

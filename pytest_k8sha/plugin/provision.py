@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING, Any
 from filelock import FileLock
 
 from pytest_k8sha.api.fleet import Fleet
-from pytest_k8sha.checks.undo_handlers import WAYS
 from pytest_k8sha.clusters.cleanup.recover import settle, sweep
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.base import STATE_FILE, ClusterState
@@ -30,6 +29,7 @@ from pytest_k8sha.core.errors import (
 from pytest_k8sha.core.model import Impact, nonce
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.wait import at_once
+from pytest_k8sha.experiments.undo_handlers import WAYS
 from pytest_k8sha.plugin.collection import twin_checks
 from pytest_k8sha.plugin.output import logs
 from pytest_k8sha.plugin.readiness import Readiness
@@ -273,6 +273,8 @@ def _install_chaos_mesh(session: Session, cluster: Cluster) -> None:
     if order is None or order.chaos_mesh is None:
         return
 
+    from pytest_k8sha.experiments.faults.engine import CHAOS_ENGINES
+
     impact = min(cluster.ceiling, session.options.impact or Impact.DISRUPT)
     if impact < Impact.DISRUPT:
         session.progress.say(
@@ -282,7 +284,10 @@ def _install_chaos_mesh(session: Session, cluster: Cluster) -> None:
 
     cluster.node_images.progress = session.progress
     provider: Any = cluster.provider  # the spec has checked that it has this method
-    provider.install_chaos_mesh(cluster, order.chaos_mesh, session.progress)
+    installers = {system.name: each for system, each in CHAOS_ENGINES.part("_installer").items()}
+    installers["Chaos Mesh"](
+        cluster, order.chaos_mesh, provider.chaos_mesh_values(), session.progress
+    )
     vars(cluster).pop("capabilities", None)  # those of an existing cluster have been read already
 
 

@@ -12,13 +12,13 @@ if TYPE_CHECKING:
     from pytest_k8sha import Cluster, Judge
     from pytest_k8sha.checks.availability.broken_workloads import BrokenWorkloads
     from pytest_k8sha.checks.availability.disruptions.power_loss import PowerLosses
-    from pytest_k8sha.checks.availability.networking.ingress_controllers import Finder
-    from pytest_k8sha.checks.availability.stateful.storage import StorageHealthRule
     from pytest_k8sha.experiments.backups.plan import Plan
     from pytest_k8sha.experiments.databases.operators import Database
     from pytest_k8sha.experiments.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.models.routes.ingress_classes import Finder
     from pytest_k8sha.models.usage.history import UsageHistory
     from pytest_k8sha.models.workloads.model import Inventory
+    from pytest_k8sha.models.workloads.storage_health import StorageHealthRule
     from pytest_k8sha.plugin.recording.usage_history import EarlierUsage
     from pytest_k8sha.plugin.session import Session
     from pytest_k8sha.whatif.selection import WhatIf
@@ -145,7 +145,7 @@ def usage_history(
 @pytest.fixture(scope="session")
 def goals(request: pytest.FixtureRequest) -> Mapping[str, float]:
     """The time limits of the control plane in seconds, by name: the defaults, overridden by ``--k8sha-goal``."""
-    from pytest_k8sha.checks.availability.control_plane.control_plane_thresholds import read
+    from pytest_k8sha.experiments.probes.control_plane_thresholds import read
 
     config = request.config
     return read(config.getoption("k8sha_goal") or config.getini("k8sha_goals"))

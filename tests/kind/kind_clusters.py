@@ -14,7 +14,6 @@ from typing import Any
 
 from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.api.fleet import Fleet
-from pytest_k8sha.checks.undo_handlers import WAYS
 from pytest_k8sha.clusters.cleanup.recover import Recovered, recover
 from pytest_k8sha.clusters.providers.kind import command
 from pytest_k8sha.clusters.providers.kind.engine import CLUSTER_LABEL, Engine
@@ -29,6 +28,7 @@ from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.experiments.undo_handlers import WAYS
 
 ROOT = Path(__file__).parents[2]
 

@@ -8,7 +8,8 @@ from functools import partial
 from itertools import combinations
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.failover.fleet import READ_TIMEOUT, cause_code, readable_clusters
+from pytest_k8sha.api.overview import READ_TIMEOUT
+from pytest_k8sha.checks.failover.fleet import cause_code, readable_clusters
 from pytest_k8sha.checks.failover.service_dns import NETWORK_CONTROLS
 from pytest_k8sha.clusters.identity import ClusterSubject
 from pytest_k8sha.core.catalogue.declaration import Cause, check

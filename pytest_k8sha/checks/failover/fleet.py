@@ -1,6 +1,6 @@
 """Judges the status of all clusters of a fleet.
 
-`look` reads every cluster once, and all checks share that `Overview`. Its ``statuses`` hold one
+The fixture `fleet_overview` reads every cluster once, and all checks share it. Its ``statuses`` hold one
 `ClusterStatus` for each cluster. A check names the parts of the status that it needs, and
 `readable_clusters` reports a cluster as inconclusive if one of them could not be read.
 """
@@ -27,7 +27,6 @@ from pytest_k8sha.models.fleet.overview import IMBALANCE, SLOW, SOON, Overview
 _OWN_ACCOUNTS = ("system:serviceaccount:k8sha:", "system:serviceaccount:k8sha-")
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.fleet import Fleet
     from pytest_k8sha.core.verdicts.judge import Judge
 
 FLEET_CONTROLS = [
@@ -37,20 +36,6 @@ FLEET_CONTROLS = [
     "NIST-800-53r5:CP-10",
     "DORA:11",
 ]
-
-READ_TIMEOUT = 20.0
-"""Timeout in seconds for reading one cluster: long enough to tell a slow cluster from an unreachable one."""
-
-
-def look(fleet: Fleet) -> Overview:
-    """Reads the status of all clusters in parallel. A cluster that did not start counts as unreachable."""
-    fleet_state = overview.collect_status(fleet, READ_TIMEOUT)
-    fleet_state.statuses += [
-        ClusterStatus(name, failure=problem) for name, problem in fleet.broken.items()
-    ]
-    fleet_state.remarks = overview.remarks(fleet_state.statuses, clock.epoch())
-    fleet_state.clusters = fleet
-    return fleet_state
 
 
 @check(

@@ -182,11 +182,11 @@ def _cluster(
 ) -> Iterator[tuple[Cluster, Journal]]:
     """Opens the single given cluster in a run of its own, and deletes the run's objects afterwards."""
     from pytest_k8sha.api.fleet import Fleet
-    from pytest_k8sha.checks.undo_handlers import WAYS
     from pytest_k8sha.clusters.cleanup.recover import sweep
     from pytest_k8sha.clusters.providers.registry import Registry
     from pytest_k8sha.clusters.provisioner import ClusterProvisioner
     from pytest_k8sha.clusters.run import RunFolder
+    from pytest_k8sha.experiments.undo_handlers import WAYS
 
     settings = Settings.from_environment()
     registry = Registry()

@@ -222,6 +222,8 @@ class ManifestEngine:
     """Lets experiment files contain its manifests directly."""
     partition_backend: PartitionBackend | None = None
     container_killer: ContainerKiller | None = None
+    _installer: Callable[..., None] | None = None
+    """Installs the engine for a key of the cluster's spec. Only ``chaos_mesh`` has such a key."""
 
 
 CHAOS_ENGINES: ExtensionPoint[ManifestEngine] = ExtensionPoint("ManifestEngine", ManifestEngine)

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 class MeasuredDuration:
     """The seconds from a ``fault`` until ``subject`` recovered, with the objective ``goal``.
 
-    ``figure`` names the objective, a row of `pytest_k8sha.checks.availability.control_plane.control_plane_thresholds`;
+    ``figure`` names the objective, a row of `pytest_k8sha.experiments.probes.control_plane_thresholds`;
     ``measure`` names the measurement in the check's result.
     """
 

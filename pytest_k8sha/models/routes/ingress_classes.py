@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Protocol
 
 from pytest_k8sha.core.kubernetes.default_classes import is_default_class
 from pytest_k8sha.core.kubernetes.objects import annotations_of
@@ -125,3 +125,11 @@ def infer(ingresses: Sequence[Object], ingress_classes: Mapping[str, Object]) ->
 
 def _controller(kind: Object) -> str:
     return str((kind.get("spec") or {}).get("controller") or "")
+
+
+class Finder(Protocol):
+    """Finds the Service of an Ingress's controller, or returns None."""
+
+    def __call__(
+        self, services: Sequence[Object], ingress: Object, kind: Object
+    ) -> Object | None: ...

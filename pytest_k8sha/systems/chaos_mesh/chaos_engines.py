@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.experiments.faults.chaos_mesh.duration import fault_duration
 from pytest_k8sha.experiments.faults.chaos_mesh.embedded_experiments import API_VERSION, GROUP
@@ -42,6 +42,13 @@ def _kill(cluster: Cluster, pod: Object, container: str) -> None:
         fault.recover()
 
 
+def _install(*arguments: Any) -> None:
+    # Helm's code is slow to import, and few runs install the chart.
+    from pytest_k8sha.systems.chaos_mesh.chart import ensure_installed
+
+    ensure_installed(*arguments)
+
+
 CHAOS_ENGINES = [
     ManifestEngine(
         GROUP,
@@ -55,5 +62,6 @@ CHAOS_ENGINES = [
         ),
         partition_backend=PartitionBackend("Chaos Mesh", _partitioner),
         container_killer=ContainerKiller("Chaos Mesh", is_installed, _kill),
+        _installer=_install,
     )
 ]

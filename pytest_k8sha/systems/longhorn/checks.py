@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.checks.availability.stateful.storage import (
     COPIES,
     REDUNDANCY_CONTROLS,
-    StorageHealthRule,
 )
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.kubernetes.conditions import is_condition_true, is_ready
@@ -22,6 +21,7 @@ from pytest_k8sha.extension import (
     value_at,
 )
 from pytest_k8sha.models.workloads.resource_checks import combine
+from pytest_k8sha.models.workloads.storage_health import StorageHealthRule
 from pytest_k8sha.systems.longhorn import placement, recurring_jobs
 from pytest_k8sha.systems.longhorn.recurring_jobs import API_VERSION, LINKED_CLONE
 

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from pytest_k8sha.checks.availability.stateful.storage import REDUNDANCY_CONTROLS, StorageHealthRule
+from pytest_k8sha.checks.availability.stateful.storage import REDUNDANCY_CONTROLS
 from pytest_k8sha.extension import Cause, Object, Problem, resource_check
 from pytest_k8sha.models.workloads.resource_checks import combine
+from pytest_k8sha.models.workloads.storage_health import StorageHealthRule
 from pytest_k8sha.systems.minio.server_loss import check_server_loss
 
 MIN_SERVERS = 4

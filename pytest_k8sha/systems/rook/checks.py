@@ -8,13 +8,13 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.checks.availability.stateful.storage import (
     COPIES,
     REDUNDANCY_CONTROLS,
-    StorageHealthRule,
     judge_all,
     report_problems,
 )
 from pytest_k8sha.core.durations import seconds
 from pytest_k8sha.extension import Cause, NotEvaluated, Problem, check, redact_text
 from pytest_k8sha.models.workloads.model import age
+from pytest_k8sha.models.workloads.storage_health import StorageHealthRule
 from pytest_k8sha.systems.rook.failure_domains import monitor_problems, pool_problems
 from pytest_k8sha.systems.rook.fixes import fix_cluster, fix_pools, ready_daemons
 from pytest_k8sha.systems.rook.manifest_checks import redundancy

@@ -17,6 +17,7 @@ from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.safety import journal
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.experiments.faults import unpullable_image
 from pytest_k8sha.experiments.faults.engines.nodes import NodesEngine
 from pytest_k8sha.experiments.probes import traffic_thresholds
 from pytest_k8sha.experiments.probes.cluster_health import canary
@@ -348,12 +349,12 @@ class TestStuckRollout:
     def test_the_trial_inserts_its_init_container_first(self, rollout):
         names = init_container_names(rollout.while_stuck)
 
-        assert names == [rollouts.INIT_CONTAINER, *rollout.init_containers]
+        assert names == [unpullable_image.INIT_CONTAINER, *rollout.init_containers]
 
     def test_a_release_during_the_trial_keeps_the_init_container(self, rollout):
         names = init_container_names(rollout.after_release)
 
-        assert names == [rollouts.INIT_CONTAINER, *rollout.init_containers]
+        assert names == [unpullable_image.INIT_CONTAINER, *rollout.init_containers]
 
     def test_the_cleanup_leaves_the_template_of_the_latest_release(self, rollout):
         assert init_container_names(rollout.after_trial) == rollout.init_containers
@@ -362,7 +363,9 @@ class TestStuckRollout:
     def test_a_second_cleanup_does_not_change_a_later_release(self, cluster, rollout):
         release = apply_release(cluster, rollout.namespace, rollout.init_containers, "3.10")
 
-        rollouts.remove_init_container(cluster, {"name": "web", "namespace": rollout.namespace})
+        unpullable_image.remove_init_container(
+            cluster, {"name": "web", "namespace": rollout.namespace}
+        )
 
         deployment = cluster.resource("apps/v1", "Deployment").get("web", rollout.namespace)
         assert deployment["metadata"]["generation"] == release.obj["metadata"]["generation"]

@@ -12,12 +12,12 @@ from pytest_k8sha import availability
 from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks.availability.control_plane import (
     control_plane_loss,
-    control_plane_thresholds,
 )
 from pytest_k8sha.core.model import Run, Verdict
 from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.safety.journal import Journal
 from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.experiments.probes import control_plane_thresholds
 from tests.beside import meanwhile
 from tests.integration.helpers import local_clusters
 

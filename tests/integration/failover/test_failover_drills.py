@@ -15,7 +15,6 @@ import yaml
 
 from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks import mutants
-from pytest_k8sha.checks.undo_handlers import WAYS
 from pytest_k8sha.clusters.cleanup.recover import recover
 from pytest_k8sha.clusters.identity import DuplicateCluster
 from pytest_k8sha.clusters.providers.registry import Registry
@@ -36,6 +35,7 @@ from pytest_k8sha.experiments.failover.mechanisms.base import MechanismFailed, S
 from pytest_k8sha.experiments.failover.mechanisms.factory import ObjectPatch
 from pytest_k8sha.experiments.failover.plan import Patched
 from pytest_k8sha.experiments.failover.scenarios.environment import DrillEnvironment
+from pytest_k8sha.experiments.undo_handlers import WAYS
 from pytest_k8sha.systems.haproxy import proxy as haproxy
 from pytest_k8sha.systems.haproxy.example.environment import ExampleEnvironment
 from pytest_k8sha.systems.haproxy.example.service import BOOK

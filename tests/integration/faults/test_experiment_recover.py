@@ -13,7 +13,6 @@ import pytest
 from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks.availability.disruptions.node_loss import OUT_OF_SERVICE
 from pytest_k8sha.checks.availability.disruptions.rollouts import STAMP
-from pytest_k8sha.checks.undo_handlers import WAYS
 from pytest_k8sha.clusters.cleanup import recover
 from pytest_k8sha.clusters.providers.local.control import Control
 from pytest_k8sha.clusters.providers.registry import Registry
@@ -24,6 +23,7 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.experiments.faults import lock
 from pytest_k8sha.experiments.faults.engines.control_plane import steady
 from pytest_k8sha.experiments.probes.cluster_health import canary
+from pytest_k8sha.experiments.undo_handlers import WAYS
 
 if TYPE_CHECKING:
     from tests.integration.helpers.local_clusters import Made
@@ -72,7 +72,7 @@ import signal
 from dataclasses import asdict
 from types import SimpleNamespace
 from pytest_k8sha.experiments.faults.engines.nodes import NodesEngine
-from pytest_k8sha.checks.availability.stateful import data_persistence
+from pytest_k8sha.experiments.writes import marker_files
 from pytest_k8sha.checks.availability.disruptions import node_loss
 from pytest_k8sha.experiments.probes.cluster_health.state_recorder import StateRecorder
 from pytest_k8sha.checks.availability.disruptions.rolling_update import RolloutManager
@@ -82,7 +82,7 @@ from pytest_k8sha.models.workloads.model import Workload
 
 node, space = sys.argv[1:]
 web = Workload(cluster.resource("apps/v1", "Deployment").get("web", space))
-place = data_persistence.DataFolder(space, "app=nobody", "web", "/data", "a claim")
+place = marker_files.DataFolder(space, "app=nobody", "web", "/data", "a claim")
 mark = {{"of": MARK, "place": asdict(place), "word": "k8sha-mark"}}
 drain = experiment_spec(
     "killed", "drain", nodes={{"names": [node]}}, blastRadius="100%", accept=["outage"]

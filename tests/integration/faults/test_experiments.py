@@ -13,7 +13,6 @@ from pytest_k8sha import availability
 from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks.availability.control_plane import (
     control_plane_loss,
-    control_plane_thresholds,
     leader_election,
 )
 from pytest_k8sha.clusters.cleanup import undo
@@ -44,6 +43,7 @@ from pytest_k8sha.experiments.faults.engines.registry import engine_for
 from pytest_k8sha.experiments.faults.experiment import Aborted, Experiment, NotRecovered
 from pytest_k8sha.experiments.faults.preflight import Refused
 from pytest_k8sha.experiments.faults.spec import ExperimentSpec, experiment_spec
+from pytest_k8sha.experiments.probes import control_plane_thresholds
 from pytest_k8sha.experiments.probes.cluster_health.control_plane import LEADERS
 
 if TYPE_CHECKING:

@@ -3,8 +3,8 @@
 from collections.abc import Iterator
 from typing import Any
 
-from pytest_k8sha.checks.availability.stateful.storage import StorageHealthRule
 from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.models.workloads.storage_health import StorageHealthRule
 
 PLUGIN_CRDS = bundled("fixtures", "crds", "storage-systems.yaml")
 

@@ -21,7 +21,6 @@ from click.testing import CliRunner
 
 from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks import mutants
-from pytest_k8sha.checks.availability.stateful.storage import StorageHealthRule
 from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.clusters.kube import manifests
@@ -35,6 +34,7 @@ from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.experiments.backups import plan
+from pytest_k8sha.models.workloads.storage_health import StorageHealthRule
 from pytest_k8sha.plugin.fixture_support import inline_checks
 from pytest_k8sha.systems.velero.backup_checks import SCHEDULE
 from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan

@@ -16,7 +16,7 @@ import pytest
 
 from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.api.fleet import Fleet
-from pytest_k8sha.checks.failover.fleet import look
+from pytest_k8sha.api.overview import look
 from pytest_k8sha.clusters.providers.kind.engine import Engine
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Verdict, nonce

@@ -13,7 +13,6 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.checks.undo_handlers import WAYS
 from pytest_k8sha.clusters.cleanup import recover
 from pytest_k8sha.clusters.kube.streaming.execute import execute
 from pytest_k8sha.clusters.providers.registry import Registry
@@ -23,6 +22,7 @@ from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.experiments.faults import lock
 from pytest_k8sha.experiments.faults.chaos_mesh.recovery_steps import CONTROLLER_TIMEOUT as AWAY
+from pytest_k8sha.experiments.undo_handlers import WAYS
 from tests.kind.chaos_mesh import mesh_rig
 from tests.kind.chaos_mesh.mesh_rig import Stage, chaos
 from tests.kind.kind_clusters import ROOT

@@ -11,7 +11,6 @@ from functools import partial
 import pytest
 
 from pytest_k8sha.api.cluster import Cluster
-from pytest_k8sha.checks import undo_handlers
 from pytest_k8sha.checks.availability.stateful import database_replication
 from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.checks.restore.databases.dump_restore import DumpRestore
@@ -20,6 +19,7 @@ from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.experiments import undo_handlers
 from pytest_k8sha.experiments.databases.concurrent_writes import ConcurrentWrites
 from pytest_k8sha.experiments.databases.engine import Login
 from pytest_k8sha.experiments.databases.operators import primary_of

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from pytest_k8sha.api.cluster import Cluster
-from pytest_k8sha.checks import mutants, undo_handlers
+from pytest_k8sha.checks import mutants
 from pytest_k8sha.checks.availability.stateful import database_replication
 from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.clusters.kube import manifests
@@ -20,6 +20,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.experiments import undo_handlers
 from pytest_k8sha.experiments.backups.plan import ApplicationPlan
 from pytest_k8sha.experiments.databases import operators
 from pytest_k8sha.experiments.databases.engine import Login

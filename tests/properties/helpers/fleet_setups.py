@@ -13,8 +13,8 @@ import yaml
 
 from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.api.fleet import Fleet
+from pytest_k8sha.api.overview import look
 from pytest_k8sha.checks.failover import endpoints
-from pytest_k8sha.checks.failover.fleet import look
 from pytest_k8sha.clusters.kube import kubeconfig, manifests
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.experiments.federation.plan import Plan

@@ -11,7 +11,6 @@ from types import SimpleNamespace
 import pytest
 
 from pytest_k8sha.api.fleet import Fleet
-from pytest_k8sha.checks.undo_handlers import WAYS
 from pytest_k8sha.clusters.cleanup import undo
 from pytest_k8sha.clusters.cleanup.recover import pending, recover
 from pytest_k8sha.clusters.cleanup.undo import OutOfClusterUndo, Undo
@@ -24,6 +23,7 @@ from pytest_k8sha.core.model import Run
 from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.safety.journal import Journal
 from pytest_k8sha.core.settings import Settings
+from pytest_k8sha.experiments.undo_handlers import WAYS
 from tests.beside import served, unreachable_url
 from tests.unit import kind_fakes
 

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from pytest_k8sha.checks.availability.control_plane import control_plane_thresholds
 from pytest_k8sha.core import durations
 from pytest_k8sha.core.plan_file import duration
 from pytest_k8sha.experiments.faults import abort, spec
-from pytest_k8sha.experiments.probes import traffic_thresholds
+from pytest_k8sha.experiments.probes import control_plane_thresholds, traffic_thresholds
 from pytest_k8sha.experiments.probes.objective import Objective
 
 

@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from pytest_k8sha import extension
-from pytest_k8sha.checks.undo_handlers import WAYS
 from pytest_k8sha.clusters.capabilities import Capabilities, lacks_system
 from pytest_k8sha.clusters.cleanup.undo import UNDO_HANDLERS
 from pytest_k8sha.clusters.cleanup.undo_names import COMMAND, MESH
@@ -29,6 +28,7 @@ from pytest_k8sha.core.catalogue.system_checks import (
 )
 from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
 from pytest_k8sha.core.settings import bundled
+from pytest_k8sha.experiments.undo_handlers import WAYS
 from pytest_k8sha.models.tenants.tenancy_models.registry import Models
 from pytest_k8sha.models.workloads.namespaces import ADD_ON_NAMESPACES, MANAGED_NAMESPACES
 from pytest_k8sha.nightly.baseline import ClusterBaseline, changes

@@ -15,7 +15,6 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.checks.availability import control_sets
 from pytest_k8sha.checks.availability.disruptions.draining import require_workloads
 from pytest_k8sha.checks.availability.disruptions.rollouts import (
-    UNPULLABLE_IMAGE,
     Rollout,
     RolloutManager,
 )
@@ -23,6 +22,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.catalogue.tags import FaultTrial
 from pytest_k8sha.core.kubernetes.rollouts import is_manual, partition_of
+from pytest_k8sha.experiments.faults.unpullable_image import UNPULLABLE_IMAGE
 from pytest_k8sha.experiments.probes.cluster_health.state_recorder import (
     ClusterState,
     StateRecorder,

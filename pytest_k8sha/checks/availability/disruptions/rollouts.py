@@ -6,7 +6,7 @@ run is killed.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, field
 from functools import partial
@@ -23,6 +23,11 @@ from pytest_k8sha.core.kubernetes.rollouts import is_complete, replica_counts
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import wait_at_most
 from pytest_k8sha.experiments.faults.lock import ClusterLock
+from pytest_k8sha.experiments.faults.unpullable_image import (
+    STRATEGIC,
+    remove_init_container,
+    unpullable_patch,
+)
 from pytest_k8sha.models.workloads.model import Workload
 
 if TYPE_CHECKING:
@@ -37,13 +42,7 @@ if TYPE_CHECKING:
 STAMP = "k8sha.dev/restarted"
 """The annotation of the pod template that is changed to start a rollout."""
 
-UNPULLABLE_IMAGE = "registry.invalid/k8sha/nobody-has-it:1"
-"""An image that no node can pull: names under ``invalid`` never resolve (RFC 6761)."""
-INIT_CONTAINER = "k8sha-nobody-has-it"
-"""The name of the init container that uses this image."""
-
 KINDS = ("Deployment", "StatefulSet")
-STRATEGIC = "application/strategic-merge-patch+json"
 _POLL_INTERVAL = 0.3
 
 
@@ -126,7 +125,7 @@ class RolloutManager:
             )
             roll_back = partial(remove_init_container, self._cluster, deployment)
             started += self._change(
-                recorder, workload, _unpullable_patch(current), entry_id, roll_back
+                recorder, workload, unpullable_patch(current), entry_id, roll_back
             )
         return started
 
@@ -215,37 +214,6 @@ class RolloutManager:
 def _restart_patch(stamp: str | None) -> dict[str, Any]:
     """Returns the patch that sets the restart annotation, or removes it for None."""
     return {"spec": {"template": {"metadata": {"annotations": {STAMP: stamp}}}}}
-
-
-def _unpullable_patch(workload: Workload) -> dict[str, Any]:
-    """Returns the patch that adds `INIT_CONTAINER` as the first init container, since another one might never exit. It
-    copies the first container's security context and resources, which policies and quotas already admit."""
-    first = workload.containers[0]
-    inherited = {key: first[key] for key in ("securityContext", "resources") if key in first}
-    # Without $setElementOrder, the added init container would come last.
-    order = [{"name": name} for name in (INIT_CONTAINER, *_init_container_names(workload))]
-    pod: dict[str, Any] = {
-        "$setElementOrder/initContainers": order,
-        "initContainers": [{"name": INIT_CONTAINER, "image": UNPULLABLE_IMAGE, **inherited}],
-    }
-    return {"spec": {"template": {"spec": pod}}}
-
-
-def _init_container_names(workload: Workload) -> list[str]:
-    return [container["name"] for container in workload.pod.get("initContainers") or []]
-
-
-def remove_init_container(cluster: Cluster, undo_entry: Mapping[str, Any]) -> None:
-    """Removes `INIT_CONTAINER` from a Deployment, and keeps every other change. Idempotent."""
-    deployments = cluster.resource("apps/v1", "Deployment")
-    deployment = deployments.find(undo_entry["name"], undo_entry["namespace"])
-    # On some API servers, a patch that deletes an init container creates the list if it is missing.
-    if deployment and INIT_CONTAINER in _init_container_names(Workload(deployment)):
-        pod = {"initContainers": [{"name": INIT_CONTAINER, "$patch": "delete"}]}
-        change = {"spec": {"template": {"spec": pod}}}
-        deployments.patch(
-            undo_entry["name"], change, undo_entry["namespace"], content_type=STRATEGIC
-        )
 
 
 def _begin(workload: Workload, state: ClusterState | None) -> Rollout:

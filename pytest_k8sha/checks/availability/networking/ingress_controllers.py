@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.checks.availability.disruptions.replica_loss import (
     ReplicaFault,
@@ -32,17 +32,10 @@ if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.probes.traffic_thresholds import TrialThreshold
+    from pytest_k8sha.models.routes.ingress_classes import Finder
 
 RATE = 10.0
 TIMEOUT = 5.0
-
-
-class Finder(Protocol):
-    """Finds the Service of an Ingress's controller, or returns None."""
-
-    def __call__(
-        self, services: Sequence[Object], ingress: Object, kind: Object
-    ) -> Object | None: ...
 
 
 def find_by_annotation(services: Sequence[Object], ingress: Object, kind: Object) -> Object | None:  # noqa: ARG001 - a `Finder`

@@ -11,9 +11,9 @@ from pytest_k8sha.core.catalogue.declaration import Cause, check
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
-    from pytest_k8sha.checks.availability.networking.ingress_controllers import Finder
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.probes.traffic_thresholds import Thresholds
+    from pytest_k8sha.models.routes.ingress_classes import Finder
     from pytest_k8sha.models.workloads.model import Inventory
 
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, suppress
-from dataclasses import asdict, dataclass
-from typing import TYPE_CHECKING, Any
+from dataclasses import asdict
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.checks.availability import control_sets
 from pytest_k8sha.checks.availability.disruptions.pod_loss import (
@@ -19,14 +19,13 @@ from pytest_k8sha.checks.availability.disruptions.pod_loss import (
 )
 from pytest_k8sha.clusters.cleanup import undo
 from pytest_k8sha.clusters.cleanup.undo_names import MARK
-from pytest_k8sha.clusters.kube.streaming.execute import execute
 from pytest_k8sha.core.catalogue.declaration import Cause, check
-from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated, RequestError
-from pytest_k8sha.core.kubernetes.objects import is_being_deleted
+from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, RequestError
 from pytest_k8sha.core.kubernetes.selectors import required_labels
 from pytest_k8sha.core.kubernetes.storage import claim_template_names
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.experiments.probes.cluster_health.state_recorder import StateRecorder
+from pytest_k8sha.experiments.writes.marker_files import READ, WRITE, DataFolder, remove_marker
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
@@ -40,36 +39,6 @@ DATA_ANNOTATION = "k8sha.dev/data"
 PersistentVolumeClaim is tested."""
 
 CLAIM = "persistentVolumeClaim"
-
-WRITE, READ, REMOVE = 'printf %s "$1" > "$2"', '[ ! -e "$2" ] || cat < "$2"', 'rm -f -- "$2"'
-"""Scripts for the container's own shell. ``$1`` is the marker and ``$2`` the file."""
-
-
-@dataclass(frozen=True)
-class DataFolder:
-    """A data directory in a container of a workload's pods. ``lies`` describes the volume that backs it."""
-
-    namespace: str
-    labels: str
-    container: str
-    folder: str
-    lies: str
-
-    def run(self, cluster: Cluster, pod: str, script: str, marker: str) -> str:
-        """Returns the output of a script in one pod. Raises `Inconclusive` if it fails, or there is no shell."""
-        command = ["sh", "-c", script, "sh", marker, f"{self.folder}/.{marker}"]
-        try:
-            result = execute(cluster.client, pod, self.namespace, command, container=self.container)
-        except ApiError as error:
-            raise Inconclusive(
-                f"no command can be run in {self.container} of {pod}: {error.message[:200]}"
-            ) from error
-
-        if result.code:
-            raise Inconclusive(
-                f"{self.folder} in {self.container} of {pod}: {result.stderr.strip()[:200]}"
-            )
-        return result.stdout
 
 
 def places(workload: Workload) -> Iterator[DataFolder]:
@@ -134,15 +103,6 @@ def _describe_volume(folder: str, mounts: Mapping[str, str], types: Mapping[str,
 
 def _is_below(folder: str, path: str) -> bool:
     return f"{folder}/".startswith(f"{path}/")
-
-
-def remove_marker(cluster: Cluster, undo_entry: Mapping[str, Any]) -> None:
-    """Removes a marker from every pod that may have it, given the journal entry of `undo.begin`. Idempotent."""
-    location = DataFolder(**undo_entry["place"])
-    for pod in cluster.resource("v1", "Pod").list(location.namespace, labels=location.labels):
-        is_running = (pod.get("status") or {}).get("phase") == "Running"
-        if is_running and not is_being_deleted(pod):
-            location.run(cluster, pod["metadata"]["name"], REMOVE, str(undo_entry["word"]))
 
 
 @check(

@@ -6,8 +6,7 @@ A `StorageHealthRule` is a resource kind with a rule for its objects. A project 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -21,7 +20,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge
-    from pytest_k8sha.models.workloads.resource_checks import FixBuilder
+    from pytest_k8sha.models.workloads.storage_health import StorageHealthRule
 
 
 COPIES = 3
@@ -35,37 +34,6 @@ REDUNDANCY_CONTROLS = (
     "DORA:7",
 )
 BACKUP_CONTROLS = ("SOC2:A1.2", "ISO-27001:A.8.13", "NIST-800-53r5:CP-9", "DORA:12")
-
-
-@dataclass(frozen=True)
-class StorageHealthRule:
-    """A rule for the custom resources in which a storage system reports its health.
-
-    Return it from the hook ``pytest_k8sha_storage_systems``. AVL-STO-004 then fails each object of
-    the kind for which ``problems`` yields a problem::
-
-        def offline(pool):
-            state = pool.get("status", {}).get("pool_status")
-            if state != "Online":
-                yield f"it is {state or 'of unknown health'}"
-
-
-        def pytest_k8sha_storage_systems(config):
-            rule = "every pool is online"
-            remedy = "check the pool's node"
-            return [StorageHealthRule("openebs.io/v1beta3", "DiskPool", rule, remedy, offline)]
-
-    ``skip_reason`` returns the reason to skip an object, or an empty string. ``fix`` is as for
-    `resource_check`.
-    """
-
-    api_version: str
-    kind: str
-    rule: str
-    remedy: str
-    problems: Callable[[Object], Iterator[str]]
-    skip_reason: Callable[[Object], str] = lambda _: ""
-    fix: FixBuilder | None = None
 
 
 def judge_all(judge: Judge, cluster: Cluster, systems: Sequence[StorageHealthRule]) -> None:

@@ -62,10 +62,7 @@ from pytest_k8sha.core.text import plural
 if TYPE_CHECKING:
     from pydantic import BaseModel
 
-    from pytest_k8sha.clusters.chart_spec import ChartSpec
-    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.kube.client import Client
-    from pytest_k8sha.clusters.providers.base import Progress
     from pytest_k8sha.core.kubernetes.objects import Object
 
 MARK_FILE = "kind.json"
@@ -231,14 +228,10 @@ class KindProvider(Provider):
         """The files of volumes and containers, as the nodes see them."""
         return NodeFiles(self.images(state), _cluster(state))
 
-    def install_chaos_mesh(
-        self, cluster: ConnectedCluster, chart: ChartSpec, progress: Progress
-    ) -> None:
-        """Installs Chaos Mesh with the settings for kind's container runtime, unless it is up to date."""
-        from pytest_k8sha.systems.chaos_mesh.chart import ensure_installed
-
+    def chaos_mesh_values(self) -> dict[str, Any]:
+        """The values of Chaos Mesh's chart for kind's container runtime."""
         daemon = {"runtime": "containerd", "socketPath": "/run/containerd/containerd.sock"}
-        ensure_installed(cluster, chart, {"chaosDaemon": daemon}, progress)
+        return {"chaosDaemon": daemon}
 
     def _adopt(self, request: Request, engine: Engine, cluster: str) -> ClusterState:
         """Uses a cluster that already exists, and copies its kubeconfig into the folder."""

@@ -14,6 +14,7 @@ from pytest_k8sha.core.errors import ApiError, TransportError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety.journal import Journal, read
 from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.experiments.writes import marker_files
 from tests.unit.checks.availability.test_serving_rules import ledger
 from tests.unit.workload_sample import workload
 
@@ -61,11 +62,11 @@ class FailingContainer:
     def execute(self, _client, _namespace, _pod, command, **_):
         script = command[2]
         path = command[-1]
-        if script == data_persistence.REMOVE and self.can_remove:
+        if script == marker_files.REMOVE and self.can_remove:
             self.files.discard(path)
             return ExecResult(0, "", "")
 
-        if script == data_persistence.WRITE and not isinstance(self.failure, ApiError):
+        if script == marker_files.WRITE and not isinstance(self.failure, ApiError):
             self.files.add(path)
         if isinstance(self.failure, Exception):
             raise self.failure
@@ -74,7 +75,7 @@ class FailingContainer:
 
 def write_marker(container, monkeypatch, tmp_path):
     """Tries to write a marker file in the container, and cleans up."""
-    monkeypatch.setattr(data_persistence, "execute", container.execute)
+    monkeypatch.setattr(marker_files, "execute", container.execute)
     journal = Journal(tmp_path / "journal.jsonl", run="r1", label="me")
     pod = {"metadata": {"name": "db-0"}, "status": {"phase": "Running"}}
     cluster = SimpleNamespace(
@@ -85,7 +86,7 @@ def write_marker(container, monkeypatch, tmp_path):
         guard=SimpleNamespace(journal=journal, uid=""),
     )
     target = pod_loss.PodTarget(workload("db"), "db-0")
-    folder = data_persistence.DataFolder("shop", "app=db", "db", "/data", "a claim")
+    folder = marker_files.DataFolder("shop", "app=db", "db", "/data", "a claim")
     judge = Judge()
 
     with ExitStack() as cleanup:

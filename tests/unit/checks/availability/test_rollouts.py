@@ -10,16 +10,17 @@ from typing import Any, Self
 import pytest
 
 from pytest_k8sha.checks.availability.disruptions import rolling_update, rollouts
-from pytest_k8sha.checks.undo_handlers import WAYS
 from pytest_k8sha.clusters.cleanup.undo_names import IMAGES
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, EnvironmentFailure
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.experiments.faults import unpullable_image
 from pytest_k8sha.experiments.probes.cluster_health import state_recorder
 from pytest_k8sha.experiments.probes.cluster_health.state_recorder import ClusterState, PodState
 from pytest_k8sha.experiments.probes.traffic import Traffic
 from pytest_k8sha.experiments.probes.traffic_thresholds import TrialThreshold
+from pytest_k8sha.experiments.undo_handlers import WAYS
 from tests.unit.workload_sample import inventory, service, workload
 
 BACK_OFF = "ImagePullBackOff: Back-off pulling image"
@@ -81,25 +82,25 @@ class World:
         self._patch("web", body, "shop", content_type=content_type)
 
     def _patch(self, _: str, body: dict[str, Any], __: str, *, content_type: str) -> None:
-        assert content_type == rollouts.STRATEGIC
+        assert content_type == unpullable_image.STRATEGIC
         if self.refuses:
             raise self.refuses
         pod = body["spec"]["template"]["spec"]
         [ours] = pod.pop("initContainers")
-        if ours == {"name": rollouts.INIT_CONTAINER, "$patch": "delete"}:
-            self.initial.remove(rollouts.INIT_CONTAINER)
+        if ours == {"name": unpullable_image.INIT_CONTAINER, "$patch": "delete"}:
+            self.initial.remove(unpullable_image.INIT_CONTAINER)
         else:
             assert ours == {
                 **FIRST,
-                "name": rollouts.INIT_CONTAINER,
-                "image": rollouts.UNPULLABLE_IMAGE,
+                "name": unpullable_image.INIT_CONTAINER,
+                "image": unpullable_image.UNPULLABLE_IMAGE,
             }
             self.initial = [one["name"] for one in pod.pop("$setElementOrder/initContainers")]
             self.hung = True
         assert pod == {}, "the user's own containers are left alone"
 
     def look(self, _: Any) -> ClusterState:
-        asked, hangs = clock.now(), rollouts.INIT_CONTAINER in self.initial[:1]
+        asked, hangs = clock.now(), unpullable_image.INIT_CONTAINER in self.initial[:1]
         # Those that had to go come back under other names.
         names = [f"old-{n}" for n in range(self.left if self.hung else 2)]
         names += [f"again-{n}" for n in range(2 - len(names))] if self.hung and not hangs else []
@@ -217,7 +218,7 @@ def test_a_release_that_came_meanwhile_stays() -> None:
     the Deployment, or without any init container."""
     world = World()
     cluster: Any = world
-    world.initial = ["new", rollouts.INIT_CONTAINER]
+    world.initial = ["new", unpullable_image.INIT_CONTAINER]
     way = {"name": "web", "namespace": "shop"}
     WAYS[IMAGES](cluster, way)
     assert world.initial == ["new"]

@@ -13,6 +13,7 @@ from pytest_k8sha.checks.availability.stateful import storage
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.extension import StorageHealthRule
 from pytest_k8sha.models.workloads.resource_checks import Problem
 from pytest_k8sha.systems.longhorn import checks as longhorn
 from pytest_k8sha.systems.minio import checks as minio
@@ -34,7 +35,7 @@ def judged(
     kind: str,
     spec: dict[str, Any],
     status: dict[str, Any] | None = None,
-    systems: tuple[storage.StorageHealthRule, ...] = rook.CEPH,
+    systems: tuple[StorageHealthRule, ...] = rook.CEPH,
 ) -> tuple[Verdict, list[str]]:
     """The verdict and the cause codes of one object, in a cluster that serves no other kind."""
     one = {
@@ -238,7 +239,7 @@ def test_every_pool_of_minio_can_lose_a_server(servers: tuple[int, ...], verdict
     ],
 )
 def test_a_resource_check_reports_one_finding_for_each_object(
-    check: Any, system: storage.StorageHealthRule, spec: dict[str, Any], status: dict[str, Any]
+    check: Any, system: StorageHealthRule, spec: dict[str, Any], status: dict[str, Any]
 ) -> None:
     """The finding equals that of `judge_all`, so stored baselines and exceptions still match it."""
     obj = {

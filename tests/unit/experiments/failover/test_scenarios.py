@@ -18,7 +18,6 @@ from typing import Any
 import pytest
 
 from pytest_k8sha.checks.failover import service_failover, switchover
-from pytest_k8sha.checks.undo_handlers import WAYS
 from pytest_k8sha.clusters.cleanup.undo_names import BOOK, HOME
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import (
@@ -44,6 +43,7 @@ from pytest_k8sha.experiments.failover.scenarios import cluster_faults, scenario
 from pytest_k8sha.experiments.failover.scenarios.environment import DrillEnvironment
 from pytest_k8sha.experiments.failover.scenarios.recovery_phases import parts
 from pytest_k8sha.experiments.probes.outage import Fault
+from pytest_k8sha.experiments.undo_handlers import WAYS
 from tests.beside import served
 
 # A trial starts a process that sends requests, and waits in real time.

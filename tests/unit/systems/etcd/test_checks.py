@@ -12,7 +12,6 @@ from hypothesis import strategies as st
 
 from pytest_k8sha.checks.availability.control_plane import (
     certificates,
-    control_plane_thresholds,
     etcd,
 )
 from pytest_k8sha.clusters.kube.etcd import EtcdMember, Status
@@ -22,6 +21,7 @@ from pytest_k8sha.core import durations
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.experiments.probes import control_plane_thresholds
 from pytest_k8sha.systems.etcd import member_checks
 from tests import detection
 

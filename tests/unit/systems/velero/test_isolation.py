@@ -8,7 +8,6 @@ from types import SimpleNamespace
 import pytest
 from pydantic import ValidationError
 
-from pytest_k8sha.checks.undo_handlers import WAYS
 from pytest_k8sha.clusters.cleanup import undo_names
 from pytest_k8sha.clusters.kube.discovery import Kind
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
@@ -18,6 +17,7 @@ from pytest_k8sha.core.model import LABEL_RUN, ObjectRef, Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.experiments.backups import real_restores
 from pytest_k8sha.experiments.backups.isolation import enforcement, namespaces, policies
+from pytest_k8sha.experiments.undo_handlers import WAYS
 from pytest_k8sha.models.network import policy
 from pytest_k8sha.models.network.connectivity_matrix import ConnectionOutcome, ProbeResult
 from pytest_k8sha.models.network.endpoints import Address, Namespace, Pod

@@ -21,45 +21,45 @@ from pytest_k8sha.clusters.cleanup.undo_names import (
 from pytest_k8sha.core.errors import EnvironmentFailure, RequestError, UsageError
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.clusters.cleanup.undo import Way, Ways
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
 
 # Each handler imports what it needs when it is called: few journals have one.
 
 _TIMEOUT = 60.0
 
 
-def _remove_marker(cluster: Cluster, undo: Mapping[str, Any]) -> None:
-    from pytest_k8sha.checks.availability.stateful.data_persistence import remove_marker
+def _remove_marker(cluster: ConnectedCluster, undo: Mapping[str, Any]) -> None:
+    from pytest_k8sha.experiments.writes.marker_files import remove_marker
 
     remove_marker(cluster, undo)
 
 
-def _remove_init_container(cluster: Cluster, undo: Mapping[str, Any]) -> None:
-    from pytest_k8sha.checks.availability.disruptions.rollouts import remove_init_container
+def _remove_init_container(cluster: ConnectedCluster, undo: Mapping[str, Any]) -> None:
+    from pytest_k8sha.experiments.faults.unpullable_image import remove_init_container
 
     remove_init_container(cluster, undo)
 
 
-def _drop_tables(cluster: Cluster, undo: Mapping[str, Any]) -> None:
+def _drop_tables(cluster: ConnectedCluster, undo: Mapping[str, Any]) -> None:
     from pytest_k8sha.experiments.databases.pod_database import drop_journalled_tables
 
     drop_journalled_tables(cluster, undo)
 
 
-def _restart_container(cluster: Cluster, undo: Mapping[str, Any]) -> None:
+def _restart_container(cluster: ConnectedCluster, undo: Mapping[str, Any]) -> None:
     from pytest_k8sha.experiments.faults.stopped_containers import restart
 
     restart(cluster, undo)
 
 
-def _remove_out_of_service_taint(cluster: Cluster, undo: Mapping[str, Any]) -> None:
+def _remove_out_of_service_taint(cluster: ConnectedCluster, undo: Mapping[str, Any]) -> None:
     from pytest_k8sha.experiments.faults.out_of_service import remove_taint
 
     remove_taint(cluster, undo)
 
 
-def _run_command(cluster: Cluster, undo: Mapping[str, Any]) -> None:
+def _run_command(cluster: ConnectedCluster, undo: Mapping[str, Any]) -> None:
     """Runs a command in the pods with these labels, one after the other, until it succeeds in one. Without a pod there
     is nothing left to undo."""
     from pytest_k8sha.clusters.kube.streaming.execute import execute
@@ -101,7 +101,7 @@ def _fail_back(undo: Mapping[str, Any]) -> None:
     home(Path(undo["plan"]))
 
 
-def _fail_back_in_cluster(cluster: Cluster, undo: Mapping[str, Any]) -> None:
+def _fail_back_in_cluster(cluster: ConnectedCluster, undo: Mapping[str, Any]) -> None:
     """Fails back when the failover mechanism is an object in this cluster."""
     from pytest_k8sha.experiments.failover.scenarios.environment import home
 
@@ -114,13 +114,13 @@ def _delete_ledger(undo: Mapping[str, Any]) -> None:
     forget(undo["url"], _TIMEOUT)
 
 
-def _delete_guest_object(cluster: Cluster, undo: Mapping[str, Any]) -> None:
+def _delete_guest_object(cluster: ConnectedCluster, undo: Mapping[str, Any]) -> None:
     from pytest_k8sha.models.tenants.guests.session import delete_object
 
     delete_object(cluster, undo)
 
 
-def _stop_restored_pods(cluster: Cluster, undo: Mapping[str, Any]) -> None:
+def _stop_restored_pods(cluster: ConnectedCluster, undo: Mapping[str, Any]) -> None:
     from pytest_k8sha.experiments.backups.isolation.namespaces import stop_journalled_pods
 
     stop_journalled_pods(cluster, undo)
