@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.checks.restore.volumes import ClaimSource
     from pytest_k8sha.clusters.cleanup.undo import UndoHandler as UndoHandler
     from pytest_k8sha.clusters.cleanup.undo import begin, end
+    from pytest_k8sha.clusters.cluster import ConnectedCluster as ConnectedCluster
     from pytest_k8sha.clusters.kube.changes import DeploymentTool as DeploymentTool
     from pytest_k8sha.clusters.kube.changes import PackageFormat as PackageFormat
     from pytest_k8sha.clusters.kube.discovery import Kind as Kind

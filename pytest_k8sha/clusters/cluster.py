@@ -68,8 +68,12 @@ namespace whose pods take their full 30 s is gone after 32 s at the earliest."""
 
 
 class ConnectedCluster(Verbs):
-    """One cluster with its client, its guard and the operations of kubectl. The engines work with it, and
-    `pytest_k8sha.Cluster` adds the methods that call the engines.
+    """One cluster with its client, its guard and the operations of kubectl. A system's callbacks get it::
+
+        def restore_replicas(cluster: ConnectedCluster, fault):
+            cluster.scale("deployment/cache", fault["replicas"], fault["namespace"])
+
+    `pytest_k8sha.Cluster` adds the methods that need a running test, such as traffic, faults and backups.
 
     Everything is read on first use. With ``ephemeral`` the cluster and its objects are deleted after the run, so the
     journal holds only changes outside it.

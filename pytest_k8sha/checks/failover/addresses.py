@@ -24,7 +24,7 @@ from pytest_k8sha.models.workloads.objects import subject
 from pytest_k8sha.models.workloads.results import require
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.federation.plan import Plan
@@ -56,7 +56,7 @@ class Addressing:
         ]
 
 
-def _read_addressing(plan: Plan, cluster: Cluster) -> Addressing:
+def _read_addressing(plan: Plan, cluster: ConnectedCluster) -> Addressing:
     """Reads the ranges of a cluster, together with those that the federation plan declares for it."""
     declared = (
         plan.ranges[cluster.name].model_dump(by_alias=True) if cluster.name in plan.ranges else {}
@@ -70,7 +70,9 @@ def _read_addressing(plan: Plan, cluster: Cluster) -> Addressing:
     return Addressing(address_ranges.ranges_of(read, ranges), address_ranges.memberships_of(read))
 
 
-def read_all[T](judge: Judge, overview: Overview, read: Callable[[Cluster], T]) -> dict[str, T]:
+def read_all[T](
+    judge: Judge, overview: Overview, read: Callable[[ConnectedCluster], T]
+) -> dict[str, T]:
     """Reads all clusters at the same time, and reports those that cannot be read as inconclusive."""
     names = [status.name for status in readable_clusters(judge, overview)]
     answers = at_once(

@@ -21,7 +21,7 @@ from pytest_k8sha.experiments.probes.sample import RequestOutcome
 from pytest_k8sha.experiments.probes.target import Target
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.models.fleet.overview import Overview
 
@@ -86,7 +86,7 @@ def _api_server_endpoints(fleet_state: Overview) -> Iterator[Endpoint]:
             yield Endpoint(title, WITHIN, problem=str(error))
 
 
-def _api_server_endpoint(title: str, cluster: Cluster) -> Endpoint:
+def _api_server_endpoint(title: str, cluster: ConnectedCluster) -> Endpoint:
     """Returns the API server's endpoint, with the address and CA certificates of the cluster's context."""
     config = kubeconfig.load(cluster.state.kubeconfig or None, cluster.state.context or None).config
     cluster_entry = config["clusters"][0]["cluster"]

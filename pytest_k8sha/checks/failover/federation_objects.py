@@ -18,7 +18,7 @@ from pytest_k8sha.models.workloads.resource_checks import Problem
 from pytest_k8sha.models.workloads.results import require
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.lint.live.verdicts import LiveRule
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     """Rules by the API group and kind of their objects."""
 
 
-def scope_of(cluster: Cluster) -> Scope:
+def scope_of(cluster: ConnectedCluster) -> Scope:
     """Returns the objects of a cluster. Each kind is listed once, and a kind that is not served has no objects."""
 
     @cache
@@ -37,7 +37,7 @@ def scope_of(cluster: Cluster) -> Scope:
     return Scope(objects)
 
 
-def current_objects(cluster: Cluster, group: str, kind: str) -> Sequence[Object]:
+def current_objects(cluster: ConnectedCluster, group: str, kind: str) -> Sequence[Object]:
     """Returns the objects of a kind; none if it is not served. A read-only run takes them from the cache."""
     served = next(
         (entry for entry in cluster.kinds if (entry.group, entry.kind) == (group, kind)), None
@@ -51,7 +51,7 @@ def current_objects(cluster: Cluster, group: str, kind: str) -> Sequence[Object]
     return CompressedList.request(cluster.client, served.api_version, kind)
 
 
-def judge_objects(judge: Judge, cluster: Cluster, rules: Rules, description: str) -> None:
+def judge_objects(judge: Judge, cluster: ConnectedCluster, rules: Rules, description: str) -> None:
     """Applies the rules to all objects of their kinds. Raises `NotEvaluated` with ``description`` if none exists."""
     scope = scope_of(cluster)
     objects = [obj for key in rules for obj in scope.objects(*key) if not is_being_deleted(obj)]

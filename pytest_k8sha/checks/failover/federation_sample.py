@@ -38,7 +38,7 @@ from pytest_k8sha.experiments.federation.propagation import (
 )
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.federation.engines import FederationEngine
@@ -50,7 +50,7 @@ class Sample:
     """A ConfigMap and a Deployment in a temporary namespace. The Deployment is paused unless the trial needs pods."""
 
     engine: HubEngine
-    members: Mapping[str, Cluster]
+    members: Mapping[str, ConnectedCluster]
     namespace: str
     objects: list[Object] = field(default_factory=list)
     placement: Placement = field(default_factory=lambda: Placement(()))
@@ -286,7 +286,7 @@ class _PlannedOutage(cluster_faults.SiteEngine):
         return Observation(should_answer, f"the API of {self._cluster.name} answers")
 
 
-def outage(cluster: Cluster, plan: Plan) -> cluster_faults.ClusterLossExperiment:
+def outage(cluster: ConnectedCluster, plan: Plan) -> cluster_faults.ClusterLossExperiment:
     """Returns the experiment that takes a cluster down. Raises `NotEvaluated` if nothing can do that."""
     title = f"the loss of cluster {cluster.name}"
     folder = Path.cwd()

@@ -17,7 +17,7 @@ from pytest_k8sha.experiments.probes.sample import RequestOutcome
 from pytest_k8sha.experiments.probes.target import Target
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.federation.plan import Plan, ServicePlan
     from pytest_k8sha.experiments.probes.clients.protocols import Result
@@ -145,7 +145,7 @@ def _is_address(host: str) -> bool:
     return True
 
 
-def addresses(cluster: Cluster, reference: str) -> set[str]:
+def addresses(cluster: ConnectedCluster, reference: str) -> set[str]:
     """Returns the addresses of a Service, Ingress or ServiceImport in a cluster; empty if it does not exist.
 
     ``reference`` is KIND/NAMESPACE/NAME. Raises `K8shaError`, including the errors of `balanced`.

@@ -18,7 +18,7 @@ from pytest_k8sha.experiments.backups import helper_pod, real_restores
 from pytest_k8sha.experiments.backups.volumes import file_digests
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.backups.plan import Plan, VolumePlan
@@ -37,7 +37,7 @@ class ClaimSource:
     an object copied its data, in seconds since the epoch, or None if that is unknown."""
 
     kind: str
-    backup_time: Callable[[Cluster, str, str], float | None]
+    backup_time: Callable[[ConnectedCluster, str, str], float | None]
 
 
 CLAIM_SOURCES: ExtensionPoint[ClaimSource] = ExtensionPoint(
@@ -63,7 +63,7 @@ CLAIM_SOURCES: ExtensionPoint[ClaimSource] = ExtensionPoint(
     ],
     tags=["real-restore"],
 )
-def check_restored_claims(cluster: Cluster, restore_plan: Plan, judge: Judge) -> None:
+def check_restored_claims(cluster: ConnectedCluster, restore_plan: Plan, judge: Judge) -> None:
     """The check compares the content, mode, owner and link target of each file, except `lost+found`. A
     helper pod calculates the hashes, using the application's image and permissions. The image needs
     `sh`, `find`, `stat` and `sha256sum`. Set `image:` to use another one. Files that the
@@ -74,7 +74,7 @@ def check_restored_claims(cluster: Cluster, restore_plan: Plan, judge: Judge) ->
     restored(judge, cluster, restore_plan.volumes)
 
 
-def restored(judge: Judge, cluster: Cluster, plans: Sequence[VolumePlan]) -> None:
+def restored(judge: Judge, cluster: ConnectedCluster, plans: Sequence[VolumePlan]) -> None:
     """Checks that each restored claim has the files of its source. Raises `NotEvaluated` if the plan names none."""
     restored_plans = [plan for plan in plans if plan.restored]
     if not restored_plans:
@@ -111,7 +111,7 @@ def restored(judge: Judge, cluster: Cluster, plans: Sequence[VolumePlan]) -> Non
         real_restores.record(judge, [restore])
 
 
-def _backup_time(cluster: Cluster, plan: VolumePlan, claim: Object) -> float | None:
+def _backup_time(cluster: ConnectedCluster, plan: VolumePlan, claim: Object) -> float | None:
     """Returns when the backup of a restored claim was taken, in seconds since the epoch, or None if that is unknown.
     Raises `Inconclusive` if the claim was not restored from a backup."""
     source = claim["spec"].get("dataSource") or {}
@@ -186,7 +186,7 @@ def compare(
     judge.that(not differences, subject, seen=observation, rule=rule, code="files-differ")
 
 
-def _read_claims(cluster: Cluster, plan: VolumePlan) -> tuple[file_digests.Tree, ...]:
+def _read_claims(cluster: ConnectedCluster, plan: VolumePlan) -> tuple[file_digests.Tree, ...]:
     """Reads the source, the restored claim, and the source again."""
     claims = {SOURCE: plan.claim, RESTORED: plan.restored}
     with helper_pod.reading(cluster, plan.namespace, claims, plan.image) as reader:

@@ -14,7 +14,7 @@ from pytest_k8sha.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.lint.live.verdicts import judge_object
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge
@@ -62,7 +62,7 @@ def overlapping_ranges(
                 yield UNUSABLE.failed("ranges-overlap", location, message, remedy)
 
 
-def judge_objects(judge: Judge, cluster: Cluster, *tables: ObjectRules) -> None:
+def judge_objects(judge: Judge, cluster: ConnectedCluster, *tables: ObjectRules) -> None:
     """Applies the rules to a cluster's objects in their preferred version. Raises `NotEvaluated` if there is none."""
     scope = Scope(cluster.snapshot.of_kind)
     rules = combined(*tables)

@@ -15,7 +15,7 @@ from pytest_k8sha.lint.engine.finding import FieldPath, Rule, Severity
 from pytest_k8sha.lint.live.verdicts import is_error
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.kubernetes.objects import Object
 
@@ -97,7 +97,9 @@ class ClusterScope(Scope):
     """The objects of a cluster, of the ``kinds`` that a check may read. Unlike manifests, it shows what is missing.
     Of the ConfigMaps, it has only those with the name ``config_map``."""
 
-    def __init__(self, cluster: Cluster, kinds: Collection[str], config_map: str = "") -> None:
+    def __init__(
+        self, cluster: ConnectedCluster, kinds: Collection[str], config_map: str = ""
+    ) -> None:
         @cache
         def objects(group: str, kind: str) -> list[Object]:
             if kind == "ConfigMap" and config_map:

@@ -28,7 +28,7 @@ from pytest_k8sha.plugin.twins.request_log import RequestLog, Write
 from pytest_k8sha.plugin.twins.source_admission import SourceAdmission
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.verdicts.judge import Judge
 
 THE_COPY = ObjectRef.for_name("the copy")
@@ -68,7 +68,12 @@ class Evaluation:
     _remedy = ON_SOURCE
 
     def __init__(
-        self, cluster: Cluster, check: str, judge: Judge, *, source: Cluster | None = None
+        self,
+        cluster: ConnectedCluster,
+        check: str,
+        judge: Judge,
+        *,
+        source: ConnectedCluster | None = None,
     ) -> None:
         self._cluster = cluster
         self._check = check

@@ -13,7 +13,7 @@ from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.models.admission.admission_requests import Request
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.plugin.twins.request_log import Write
 
@@ -26,7 +26,7 @@ class SourceAdmission:
     The copy of the rehearsals lacks some of these objects, and all mutating policies. They are read from ``source``.
     """
 
-    def __init__(self, cluster: Cluster, source: Cluster | None = None) -> None:
+    def __init__(self, cluster: ConnectedCluster, source: ConnectedCluster | None = None) -> None:
         self._copy = cluster
         self._cluster = source or cluster
 

@@ -19,7 +19,7 @@ from pytest_k8sha.lint.live.verdicts import Skipped
 from pytest_k8sha.systems.argo_cd.lint_rules import GROUP, RULES, overrides_template
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Finding, Judge, Object, Scope
+    from pytest_k8sha.extension import ConnectedCluster, Finding, Judge, Object, Scope
 
 REQUIRES = [f"kind:applicationsets.{GROUP}"]
 
@@ -41,7 +41,7 @@ class _Application(NamedTuple):
     reconciled_at: str | None
 
 
-def _read_applications(cluster: Cluster) -> list[_Application]:
+def _read_applications(cluster: ConnectedCluster) -> list[_Application]:
     return [
         _Application(
             namespace=obj["metadata"].get("namespace", ""),
@@ -126,7 +126,7 @@ def _settings(application_set: Object, scope: Scope) -> Iterator[Finding]:
         )
     ],
 )
-def check_settings(cluster: Cluster, judge: Judge) -> None:
+def check_settings(cluster: ConnectedCluster, judge: Judge) -> None:
     """The check reports the linter's errors and warnings in the ApplicationSets of the cluster.
 
     A template that `templatePatch` or a generator overrides is skipped.
@@ -149,7 +149,7 @@ def check_settings(cluster: Cluster, judge: Judge) -> None:
         )
     ],
 )
-def check_status(cluster: Cluster, judge: Judge) -> None:
+def check_status(cluster: ConnectedCluster, judge: Judge) -> None:
     """The check fails for an Application whose sync status is `OutOfSync` or `Unknown`, or whose
     health is `Degraded` or `Missing`. It reads the Applications themselves, because Argo CD does
     not keep their state in the ApplicationSet's status up to date.

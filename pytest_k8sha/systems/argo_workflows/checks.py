@@ -13,7 +13,7 @@ from pytest_k8sha.systems.argo_workflows import API_VERSION, GROUP, KINDS, defin
 from pytest_k8sha.systems.argo_workflows.lint_rules import mistakes
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Judge, Object
+    from pytest_k8sha.extension import ConnectedCluster, Judge, Object
 
 
 @check(
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     ],
     reads=["serviceaccounts"],
 )
-def check_workflows(cluster: Cluster, judge: Judge) -> None:
+def check_workflows(cluster: ConnectedCluster, judge: Judge) -> None:
     """The check reads each WorkflowTemplate, ClusterWorkflowTemplate and CronWorkflow. It fails for:
 
     - the errors of LNT-100 to LNT-102;

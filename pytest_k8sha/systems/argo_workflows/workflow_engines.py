@@ -9,12 +9,12 @@ from pytest_k8sha.extension import WorkflowEngine, WorkflowStatus, redact_text
 from pytest_k8sha.systems.argo_workflows import API_VERSION, GROUP, KINDS, definitions
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Object
+    from pytest_k8sha.extension import ConnectedCluster, Object
 
 INSTANCE_LABEL = "workflows.argoproj.io/controller-instanceid"
 
 
-def _parameters(definition: Object, cluster: Cluster | None) -> set[str] | None:
+def _parameters(definition: Object, cluster: ConnectedCluster | None) -> set[str] | None:
     """Returns the names of the parameters that a workflow accepts.
 
     Returns None if they are in a template on the cluster, and there is no cluster to read.

@@ -30,7 +30,7 @@ from pytest_k8sha.systems.calico.lint_rules import SETTINGS
 from pytest_k8sha.systems.calico.objects import OPERATOR_GROUP, of_kind
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Judge, Object
+    from pytest_k8sha.extension import ConnectedCluster, Judge, Object
 
 REQUIRES = ["kind:ippools.crd.projectcalico.org"]
 
@@ -54,7 +54,7 @@ REQUIRES = ["kind:ippools.crd.projectcalico.org"]
     ],
     reads=["deployments.apps"],
 )
-def check_settings(cluster: Cluster, judge: Judge) -> None:
+def check_settings(cluster: ConnectedCluster, judge: Judge) -> None:
     """The check fails for:
 
     - the errors of LNT-045 to LNT-050;
@@ -141,7 +141,7 @@ def bgp_status(status: Object) -> Finding:
     requires=REQUIRES,
     causes=[Cause("calico-unhealthy", "broken", "Calico reports a problem for {object}")],
 )
-def check_status(cluster: Cluster, judge: Judge) -> None:
+def check_status(cluster: ConnectedCluster, judge: Judge) -> None:
     """The check fails for:
 
     - an agent that is not ready;
@@ -179,7 +179,7 @@ def check_status(cluster: Cluster, judge: Judge) -> None:
         )
     ],
 )
-def check_policies(cluster: Cluster, judge: Judge) -> None:
+def check_policies(cluster: ConnectedCluster, judge: Judge) -> None:
     """The check applies LNT-051 and LNT-052 to the policies of the cluster."""
     scope = ClusterScope(cluster, {*policy_rules.KINDS, "Pod"})
     policies = [

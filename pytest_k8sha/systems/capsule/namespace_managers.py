@@ -13,7 +13,7 @@ from pytest_k8sha.systems.capsule import CREATED_BY
 from pytest_k8sha.systems.capsule import TENANT_LABELS as TENANT_LABELS
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster
+    from pytest_k8sha.extension import ConnectedCluster
 
 NAME = "Capsule"
 GROUP_PREFIX = "capsule.clastix.io/"
@@ -39,7 +39,7 @@ def _owners(namespaces: Sequence[Mapping[str, Any]]) -> Iterator[tuple[str, Owne
             yield meta["name"], Owner(tenants[0], f"Capsule's Tenant {tenants[0]}", NAME)
 
 
-def _confining_webhook(cluster: Cluster, reason: str) -> str:
+def _confining_webhook(cluster: ConnectedCluster, reason: str) -> str:
     """Returns the name of the webhook that confines a permission on namespaces; empty if there is none.
 
     ``reason`` is that of an access review. It must name a ClusterRoleBinding of Capsule.

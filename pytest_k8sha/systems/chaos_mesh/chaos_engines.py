@@ -13,16 +13,16 @@ from pytest_k8sha.extension import ContainerKiller, ManifestEngine, ManifestForm
 
 if TYPE_CHECKING:
     from pytest_k8sha.experiments.faults.engine import Partitioner
-    from pytest_k8sha.extension import ChaosEngine, Cluster, Object
+    from pytest_k8sha.extension import ChaosEngine, ConnectedCluster, Object
 
 
-def _create(cluster: Cluster) -> ChaosEngine:
+def _create(cluster: ConnectedCluster) -> ChaosEngine:
     from pytest_k8sha.experiments.faults.chaos_mesh.engine import ChaosMesh
 
     return ChaosMesh(cluster)
 
 
-def _partitioner(cluster: Cluster) -> Partitioner | None:
+def _partitioner(cluster: ConnectedCluster) -> Partitioner | None:
     from pytest_k8sha.experiments.faults.chaos_mesh.partitioner import MeshPartitioner
 
     if not is_installed(cluster):
@@ -30,7 +30,7 @@ def _partitioner(cluster: Cluster) -> Partitioner | None:
     return MeshPartitioner(cluster)
 
 
-def _kill(cluster: Cluster, pod: Object, container: str) -> None:
+def _kill(cluster: ConnectedCluster, pod: Object, container: str) -> None:
     from pytest_k8sha.experiments.faults.chaos_mesh.single_fault import SingleFault
 
     fault = SingleFault(

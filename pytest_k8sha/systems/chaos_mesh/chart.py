@@ -25,7 +25,7 @@ from pytest_k8sha.systems.helm.releases.runner import helm_environment
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.chart_spec import ChartSpec
     from pytest_k8sha.clusters.providers.base import Progress
-    from pytest_k8sha.extension import Cluster, Object
+    from pytest_k8sha.extension import ConnectedCluster, Object
 
 NAME = "chaos-mesh"
 """The name of the chart, of the release and of its namespace."""
@@ -46,7 +46,7 @@ _TEST_VALUES = {
 
 
 def ensure_installed(
-    cluster: Cluster, spec: ChartSpec, node_values: Mapping[str, Any], progress: Progress
+    cluster: ConnectedCluster, spec: ChartSpec, node_values: Mapping[str, Any], progress: Progress
 ) -> None:
     """Installs or upgrades the release unless it is up to date, and waits until it accepts experiments.
 
@@ -95,7 +95,9 @@ def _resolve(spec: ChartSpec, folder: Path) -> Path:
     return sources.resolve(NAME, folder, version=spec.version or VERSION, repo=REPOSITORY).path
 
 
-def _install(cluster: Cluster, chart: Path, options: tuple[str, ...], folder: Path) -> None:
+def _install(
+    cluster: ConnectedCluster, chart: Path, options: tuple[str, ...], folder: Path
+) -> None:
     """Copies the release's local images to the nodes, and then installs it."""
     # Not `cluster.kubeconfig`: what is created through that is deleted when the run ends.
     environment = helm_environment(Path(cluster.state.kubeconfig), folder / "cache")
@@ -134,7 +136,7 @@ def _pause_pods(controller: Object) -> list[Object]:
     return [{"kind": "Pod", "spec": {"containers": [{"name": "pause", "image": image}]}}]
 
 
-def _await_ready(cluster: Cluster) -> None:
+def _await_ready(cluster: ConnectedCluster) -> None:
     for kind in ("Deployment", "DaemonSet"):
         for workload in cluster.resource("apps/v1", kind).list(NAME, labels=install.LABELS):
             reference = f"{kind.lower()}/{workload['metadata']['name']}"

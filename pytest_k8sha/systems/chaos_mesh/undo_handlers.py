@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.extension import UndoHandler
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster
+    from pytest_k8sha.extension import ConnectedCluster
 
 
-def _force_recovery(cluster: Cluster, undo: Mapping[str, Any]) -> str:
+def _force_recovery(cluster: ConnectedCluster, undo: Mapping[str, Any]) -> str:
     from pytest_k8sha.experiments.faults.chaos_mesh.forced_recovery import take_back
 
     return take_back(cluster, undo)

@@ -27,7 +27,7 @@ from pytest_k8sha.systems.cilium import (
 if TYPE_CHECKING:
     from pytest_k8sha.api.fleet import Fleet
     from pytest_k8sha.experiments.federation.plan import Plan
-    from pytest_k8sha.extension import Cluster, Judge
+    from pytest_k8sha.extension import ConnectedCluster, Judge
 
 REQUIRES = ["kind:ciliumnodes.cilium.io"]
 
@@ -50,7 +50,7 @@ REQUIRES = ["kind:ciliumnodes.cilium.io"]
         )
     ],
 )
-def check_settings(cluster: Cluster, judge: Judge) -> None:
+def check_settings(cluster: ConnectedCluster, judge: Judge) -> None:
     """The check reports the errors of LNT-045, LNT-047 and LNT-053 in `cilium-config`, the agents and
     the operator.
     """
@@ -82,7 +82,7 @@ def check_settings(cluster: Cluster, judge: Judge) -> None:
         Cause("cilium-node-unhealthy", "broken", "Cilium does not serve every pod on {object}")
     ],
 )
-def check_nodes(cluster: Cluster, judge: Judge) -> None:
+def check_nodes(cluster: ConnectedCluster, judge: Judge) -> None:
     """The check fails for:
 
     - an agent that is missing or not ready;
@@ -136,7 +136,7 @@ def check_nodes(cluster: Cluster, judge: Judge) -> None:
         )
     ],
 )
-def check_policies(cluster: Cluster, judge: Judge) -> None:
+def check_policies(cluster: ConnectedCluster, judge: Judge) -> None:
     """The check applies LNT-051 and LNT-052 to the policies of the cluster.
 
     It also fails for a policy that Cilium's operator has marked as invalid.
@@ -161,7 +161,7 @@ def check_policies(cluster: Cluster, judge: Judge) -> None:
         Cause("cilium-mesh-not-shared", "loss", "{object} cannot fail over within the Cilium mesh")
     ],
 )
-def check_global_services(cluster: Cluster, judge: Judge) -> None:
+def check_global_services(cluster: ConnectedCluster, judge: Judge) -> None:
     """The check reports the errors of LNT-053 in Services."""
     scope = ClusterScope(cluster, {"Service"}, settings.CONFIG_MAP)
     services = [obj for obj in scope.objects("", "Service") if cluster_mesh.is_annotated(obj)]
@@ -183,7 +183,9 @@ def check_global_services(cluster: Cluster, judge: Judge) -> None:
     causes=[Cause("cilium-mesh-not-shared")],
     reads=["daemonsets.apps", "deployments.apps"],
 )
-def check_mesh(cluster: Cluster, fleet: Fleet, federation_plan: Plan, judge: Judge) -> None:
+def check_mesh(
+    cluster: ConnectedCluster, fleet: Fleet, federation_plan: Plan, judge: Judge
+) -> None:
     """The check fails for:
 
     - connected clusters with the same name or ID;

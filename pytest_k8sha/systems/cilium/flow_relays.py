@@ -12,7 +12,7 @@ from pytest_k8sha.core.network.addresses import join_host_port
 from pytest_k8sha.extension import FlowRelay, Inconclusive, name_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Object
+    from pytest_k8sha.extension import ConnectedCluster, Object
 
 AGENTS = "k8s-app=cilium"
 PORT = 4245
@@ -36,7 +36,7 @@ def connected_nodes(result: ExecResult) -> set[str]:
         ) from error
 
 
-def _peers(cluster: Cluster, relay: Object) -> dict[str, bool]:
+def _peers(cluster: ConnectedCluster, relay: Object) -> dict[str, bool]:
     """Returns, for each node with a ready agent, whether the relay is connected to it."""
     namespace = relay["metadata"]["namespace"]
     pods = cluster.resource("v1", "Pod").list(namespace, labels=AGENTS)

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.extension import NetworkComponent, name_of, value_at
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Object
+    from pytest_k8sha.extension import ConnectedCluster, Object
 
 LEASE = "cilium-operator-resource-lock"
 
@@ -34,7 +34,7 @@ def _host_name(pod: Object) -> str:
     return name_of(pod)
 
 
-def _leader(cluster: Cluster, pods: Sequence[Object]) -> Object | None:
+def _leader(cluster: ConnectedCluster, pods: Sequence[Object]) -> Object | None:
     lease = cluster.resource("coordination.k8s.io/v1", "Lease").find(
         LEASE, pods[0]["metadata"]["namespace"]
     )

@@ -31,7 +31,7 @@ from pytest_k8sha.models.workloads.model import age
 from pytest_k8sha.systems.cloudnativepg.archives import PLUGIN
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Judge, Object
+    from pytest_k8sha.extension import ConnectedCluster, Judge, Object
 
 GROUP = "postgresql.cnpg.io"
 ARCHIVING = "ContinuousArchiving"
@@ -69,7 +69,7 @@ BACKUPS_FAIL = "cloudnativepg-backups-fail"
         )
     ],
 )
-def check_backups(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
+def check_backups(cluster: ConnectedCluster, namespaces: list[str], judge: Judge) -> None:
     """The check passes if a CloudNativePG Cluster archives its WAL, its last backup succeeded and is
     not overdue, and it has an active ScheduledBackup with a method that the Cluster is configured
     for. A Cluster without a ScheduledBackup needs a Backup from the last 8 days. A Cluster that is
@@ -81,7 +81,9 @@ def check_backups(cluster: Cluster, namespaces: list[str], judge: Judge) -> None
     judge_clusters(judge, cluster, namespaces)
 
 
-def judge_clusters(judge: Judge, cluster: Cluster, namespaces: Collection[str] = ()) -> None:
+def judge_clusters(
+    judge: Judge, cluster: ConnectedCluster, namespaces: Collection[str] = ()
+) -> None:
     """Checks each Cluster, and finds the ScheduledBackups whose Cluster does not exist.
 
     Raises `NotEvaluated` if the selected namespaces have no Cluster and no ScheduledBackup.

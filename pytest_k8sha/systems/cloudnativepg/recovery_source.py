@@ -12,7 +12,7 @@ from pytest_k8sha.systems.cloudnativepg.archives import archive_of
 from pytest_k8sha.systems.cloudnativepg.checks import ARCHIVING, GROUP
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Object, ObjectRef
+    from pytest_k8sha.extension import ConnectedCluster, Object, ObjectRef
     from pytest_k8sha.systems.postgres.recovery.plan import BarmanPlan
 
 
@@ -24,7 +24,7 @@ class SourceCluster:
     database: Object
 
     @classmethod
-    def read(cls, cluster: Cluster, ref: ObjectRef) -> SourceCluster:
+    def read(cls, cluster: ConnectedCluster, ref: ObjectRef) -> SourceCluster:
         """Raises `Inconclusive` if there is no such Cluster, and `RequestError` if it cannot be read."""
         objects = ClusterObjects(cluster)
         for database in objects.list(GROUP, "Cluster"):

@@ -13,7 +13,7 @@ from pytest_k8sha.models.workloads.controls import REDUNDANCY
 from pytest_k8sha.systems.cluster_api import GROUP, lint_rules
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Finding, Judge, Object, Scope
+    from pytest_k8sha.extension import ConnectedCluster, Finding, Judge, Object, Scope
     from pytest_k8sha.lint.declarations import ObjectRules
 
 
@@ -95,7 +95,7 @@ STATE: ObjectRules = {
         )
     ],
 )
-def check_isolation(judge: Judge, cluster: Cluster) -> None:
+def check_isolation(judge: Judge, cluster: ConnectedCluster) -> None:
     """The check fails if:
 
     - Clusters share a control plane, its endpoint, an infrastructure object or an etcd prefix;
@@ -122,7 +122,7 @@ def check_isolation(judge: Judge, cluster: Cluster) -> None:
         Cause("cluster-api-not-ready", "broken", "{object} {is|are} not ready", code="not-ready"),
     ],
 )
-def check_availability(judge: Judge, cluster: Cluster) -> None:
+def check_availability(judge: Judge, cluster: ConnectedCluster) -> None:
     """The check fails if:
 
     - a Cluster is not available;

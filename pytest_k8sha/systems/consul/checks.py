@@ -24,7 +24,7 @@ from pytest_k8sha.models.workloads.ready_replicas import ready_replicas
 from pytest_k8sha.systems.consul import API_VERSION, GROUP, entries
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Judge, Object
+    from pytest_k8sha.extension import ConnectedCluster, Judge, Object
 
 SYNCED = (
     "ServiceIntentions",
@@ -164,7 +164,7 @@ def check_exports(exports: Object) -> Iterator[Problem]:
     requires=REQUIRES,
     causes=[Cause("consul-not-synced", "broken", "{object} {has|have} not reached Consul")],
 )
-def check_synced(cluster: Cluster, judge: Judge) -> None:
+def check_synced(cluster: ConnectedCluster, judge: Judge) -> None:
     """The check fails when the condition `Synced` of an entry or a peering is false. If the
     condition is missing or unknown, the object is inconclusive.
     """
@@ -202,7 +202,7 @@ def check_synced(cluster: Cluster, judge: Judge) -> None:
     ],
     reads=["deployments.apps"],
 )
-def check_gateways(cluster: Cluster, judge: Judge) -> None:
+def check_gateways(cluster: ConnectedCluster, judge: Judge) -> None:
     """The check fails when fewer than two replicas of the mesh gateways are ready. It is evaluated
     if there is a mesh gateway, a service is exported to a peer, or a Mesh sets
     `peerThroughMeshGateways`.

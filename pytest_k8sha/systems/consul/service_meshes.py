@@ -24,14 +24,14 @@ from pytest_k8sha.systems.consul import API_VERSION, GROUP
 from pytest_k8sha.systems.consul.entries import exports_to_peers
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, MeshService, Object
+    from pytest_k8sha.extension import ConnectedCluster, MeshService, Object
 
 INJECT = f"{GROUP}/connect-inject"
 MIRRORING = "-enable-k8s-namespace-mirroring=true"
 ALLOW_ALL = {"name": "*", "action": "allow"}
 
 
-def _list(cluster: Cluster, kind: str) -> list[Object]:
+def _list(cluster: ConnectedCluster, kind: str) -> list[Object]:
     return cluster.snapshot.of_kind(GROUP, kind)
 
 
@@ -65,13 +65,13 @@ def _objects(
     ]
 
 
-def _allows_plaintext(cluster: Cluster) -> bool:
+def _allows_plaintext(cluster: ConnectedCluster) -> bool:
     return any(
         value_at(mesh, "spec.allowEnablingPermissiveMutualTLS") for mesh in _list(cluster, "Mesh")
     )
 
 
-def _peerings(cluster: Cluster) -> list[Object]:
+def _peerings(cluster: ConnectedCluster) -> list[Object]:
     return [*_list(cluster, "PeeringAcceptor"), *_list(cluster, "PeeringDialer")]
 
 
@@ -79,7 +79,7 @@ class Consul(ServiceMesh):
     name = "Consul"
     api_group = GROUP
 
-    def enrollment(self, cluster: Cluster) -> Enrollment:  # noqa: ARG002 - the same in every cluster
+    def enrollment(self, cluster: ConnectedCluster) -> Enrollment:  # noqa: ARG002 - the same in every cluster
         member = {INJECT: "true", f"{GROUP}/transparent-proxy": "true"}
         return Enrollment(
             member={"annotations": member}, outsider={"annotations": {INJECT: "false"}}

@@ -26,7 +26,7 @@ from pytest_k8sha.extension import (
 from pytest_k8sha.systems.csi_snapshots.backup_tools import taken_at
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Judge, Object
+    from pytest_k8sha.extension import ConnectedCluster, Judge, Object
 
 API = "snapshot.storage.k8s.io/v1"
 DEFAULT_CLASS = "snapshot.storage.kubernetes.io/is-default-class"
@@ -45,7 +45,7 @@ READY_TIMEOUT = HOUR
     requires=["kind:volumesnapshots.snapshot.storage.k8s.io"],
     causes=[Cause("no-usable-snapshot", "loss", "{object} {lacks|lack} recent, usable snapshots")],
 )
-def check_snapshots(cluster: Cluster, restore_plan: Plan, judge: Judge) -> None:
+def check_snapshots(cluster: ConnectedCluster, restore_plan: Plan, judge: Judge) -> None:
     """There must be enough recent snapshots that are ready to use, and their class and its driver
     must exist. The check also fails for a snapshot that is not ready to use and has an error, or is
     older than an hour.
@@ -64,7 +64,7 @@ def check_snapshots(cluster: Cluster, restore_plan: Plan, judge: Judge) -> None:
 
 def snapshots(
     judge: Judge,
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     volume_plans: Sequence[VolumePlan],
     now: float,
     rpo: float | None = None,
@@ -137,7 +137,7 @@ def snapshots(
         judge.that(not problems, subject, seen=summary, rule=rule, code=f"volume-snapshots:{codes}")
 
 
-def _drivers(cluster: Cluster) -> set[str]:
+def _drivers(cluster: ConnectedCluster) -> set[str]:
     """Returns the CSI drivers of a cluster. A driver need not have a CSIDriver object; kubelets register it anyway
     (https://kubernetes-csi.github.io/docs/csi-driver-object.html)."""
     drivers = {
@@ -212,7 +212,7 @@ def creation_time(snapshot: Object) -> float:
     return seconds_of(taken_at(snapshot))
 
 
-def _backup_time(cluster: Cluster, name: str, namespace: str) -> float | None:
+def _backup_time(cluster: ConnectedCluster, name: str, namespace: str) -> float | None:
     """Returns when the VolumeSnapshot was taken that a claim was restored from."""
     snapshot = cluster.resource(API, "VolumeSnapshot").find(name, namespace)
     return creation_time(snapshot) if snapshot else None

@@ -30,7 +30,7 @@ from pytest_k8sha.systems.csi_snapshots.snapshots import API
 
 if TYPE_CHECKING:
     from pytest_k8sha.experiments.backups.plan import Plan, VolumePlan
-    from pytest_k8sha.extension import Cluster, Judge, Object
+    from pytest_k8sha.extension import ConnectedCluster, Judge, Object
 
 
 CLAIM = "PersistentVolumeClaim"
@@ -59,7 +59,7 @@ transient."""
     tags=["real-restore"],
     trial=FaultTrial("restore", "claims", suggested=True),
 )
-def check_snapshots_restore(cluster: Cluster, restore_plan: Plan, judge: Judge) -> None:
+def check_snapshots_restore(cluster: ConnectedCluster, restore_plan: Plan, judge: Judge) -> None:
     """The check takes a snapshot of each claim in the restore plan, restores it into a new claim in
     the same namespace, and compares the files as RST-VOL-002 does. It then deletes both, including
     the underlying disk and snapshot, even if their classes would retain them.
@@ -67,7 +67,7 @@ def check_snapshots_restore(cluster: Cluster, restore_plan: Plan, judge: Judge) 
     restore(judge, cluster, restore_plan.volumes)
 
 
-def restore(judge: Judge, cluster: Cluster, plans: Sequence[VolumePlan]) -> None:
+def restore(judge: Judge, cluster: ConnectedCluster, plans: Sequence[VolumePlan]) -> None:
     """Tests each claim of the plan. Raises `NotEvaluated` if it names none."""
     if not plans:
         raise MissingPrerequisite(
@@ -87,7 +87,7 @@ def restore(judge: Judge, cluster: Cluster, plans: Sequence[VolumePlan]) -> None
 
 
 def attempt(
-    cluster: Cluster, plan: VolumePlan
+    cluster: ConnectedCluster, plan: VolumePlan
 ) -> tuple[file_digests.Tree, file_digests.Tree, file_digests.Tree]:
     """Returns the files of the source, of the restored claim, and of the source again. Raises `Inconclusive` if no
     snapshot could be taken, `WaitTimeout` if it or the pods take too long, and `ApiError`."""
@@ -118,7 +118,7 @@ def attempt(
                 return before, restored_files, file_digests.read(reader, SOURCE, plan.takes)
 
 
-def _snapshot(cluster: Cluster, plan: VolumePlan) -> Object:
+def _snapshot(cluster: ConnectedCluster, plan: VolumePlan) -> Object:
     """Returns a snapshot manifest with the class of the claim's newest snapshot, or the default class if there is
     none."""
     spec: Object = {"source": {"persistentVolumeClaimName": plan.claim}}

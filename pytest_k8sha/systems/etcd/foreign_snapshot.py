@@ -17,14 +17,14 @@ from pytest_k8sha.systems.etcd import workloads
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.etcd import KeyValue
-    from pytest_k8sha.extension import Cluster, Object
+    from pytest_k8sha.extension import ConnectedCluster, Object
 
 _STATUS = 3
 _READY = {"Deployment": 7, "StatefulSet": 3, "DaemonSet": 4}
 """Field numbers of ``k8s.io/api/apps/v1/generated.proto``: the status, and its readyReplicas or numberReady."""
 
 
-def replace_nodes(cluster: Cluster, local_nodes: list[Object]) -> list[str]:
+def replace_nodes(cluster: ConnectedCluster, local_nodes: list[Object]) -> list[str]:
     """Registers the local nodes that the snapshot lacks, as their kubelets would, and deletes the other nodes with
     their pods, which the garbage collector would do 40 s later. Returns the names of the deleted nodes."""
     nodes = cluster.resource("v1", "Node")
@@ -46,7 +46,7 @@ def replace_nodes(cluster: Cluster, local_nodes: list[Object]) -> list[str]:
     return sorted(foreign_nodes)
 
 
-def running(cluster: Cluster, nodes: Collection[str]) -> dict[str, workloads.Pods]:
+def running(cluster: ConnectedCluster, nodes: Collection[str]) -> dict[str, workloads.Pods]:
     """Like `workloads.ready`, but counts the ready pods on ``nodes``."""
     labels = defaultdict(list)
     for pod in cluster.resource("v1", "Pod").list():
@@ -79,7 +79,7 @@ def as_in_snapshot(
     return expected
 
 
-def obstacle(cluster: Cluster) -> str:
+def obstacle(cluster: ConnectedCluster) -> str:
     """Returns why pods of the other cluster cannot run on this one, with the remedy. Empty if no reason is found."""
     for pod in cluster.resource("v1", "Pod").list(fields="status.phase=Pending"):
         scheduled = condition(pod, "PodScheduled")

@@ -11,7 +11,7 @@ from pytest_k8sha.core import commands
 from pytest_k8sha.extension import Cause, Finding, ObjectRef, check
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Judge
+    from pytest_k8sha.extension import ConnectedCluster, Judge
 
 NEARLY_FULL = 0.8
 """The share of its quota at which a store counts as nearly full. At 100 % etcd raises NOSPACE and rejects writes until
@@ -43,7 +43,7 @@ def answered(looks: list[Look]) -> bool:
         )
     ],
 )
-def check_members(cluster: Cluster, judge: Judge) -> None:
+def check_members(cluster: ConnectedCluster, judge: Judge) -> None:
     """The check reads the status, the member list and the alarms of each etcd member, and makes a
     quorum read on it. It also fails for a member that is in the member list, and has never started
     or does not respond, and for a learner, which does not vote.
@@ -170,7 +170,7 @@ def _describe(reply: Look) -> str:
         )
     ],
 )
-def check_voters(cluster: Cluster, judge: Judge) -> None:
+def check_voters(cluster: ConnectedCluster, judge: Judge) -> None:
     """Learners do not count as voting members."""
     members = look(cluster.etcd)
     if judge.control(
@@ -199,7 +199,7 @@ def check_voters(cluster: Cluster, judge: Judge) -> None:
         )
     ],
 )
-def check_space(cluster: Cluster, judge: Judge) -> None:
+def check_space(cluster: ConnectedCluster, judge: Judge) -> None:
     """The database size must be below 80% of the quota. If a member reports no quota, etcd's
     default of 2 GiB is assumed.
 

@@ -55,7 +55,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.safety.journal import Journal
     from pytest_k8sha.experiments.probes.outage import Fault, Outage
     from pytest_k8sha.experiments.writes.data_loss.loss import Loss
-    from pytest_k8sha.extension import Cluster, Object
+    from pytest_k8sha.extension import ConnectedCluster, Object
     from pytest_k8sha.systems.etcd.workloads import Pods
 
 BEFORE, AFTER = 10, 10
@@ -96,7 +96,7 @@ def examine(
         shutil.rmtree(folder, ignore_errors=True)
 
 
-def run(cluster: Cluster, plan: EtcdPlan, namespace: str, folder: Path) -> Drill:
+def run(cluster: ConnectedCluster, plan: EtcdPlan, namespace: str, folder: Path) -> Drill:
     """Runs the drill: takes a snapshot unless the plan names one, kills etcd, restores it, and records the result.
 
     ``namespace`` belongs to the run. ``folder`` is private, and receives the snapshot and the
@@ -224,7 +224,7 @@ def _recovery(outage: Outage, fault: Fault) -> Interval:
     return Interval(min(max(measured.lo, lower_bound), measured.hi), measured.hi)
 
 
-def _require_members(cluster: Cluster, plan: EtcdPlan, count: int) -> None:
+def _require_members(cluster: ConnectedCluster, plan: EtcdPlan, count: int) -> None:
     """Raises `UsageError` if the plan names a member that is not among the ``count`` members of the cluster."""
     numbers = range(count)
     unknown = sorted(set(plan.members) - set(numbers))
@@ -251,7 +251,11 @@ def _count_acknowledged(ledger: Ledger) -> int:
 
 
 def new_snapshot(
-    cluster: Cluster, plan: EtcdPlan, storage: Storage, gateways: list[Gateway], folder: Path
+    cluster: ConnectedCluster,
+    plan: EtcdPlan,
+    storage: Storage,
+    gateways: list[Gateway],
+    folder: Path,
 ) -> tuple[ExaminedSnapshot, content.Difference]:
     """Takes a snapshot, and returns it with the differences between its trial restore and the source."""
     path = folder / f"{nonce('snapshot')}.db"
@@ -260,7 +264,9 @@ def new_snapshot(
     return examined, content.compare(gateways[0].content(examined.revision), examined.content)
 
 
-def restorable(cluster: Cluster, plan: EtcdPlan, storage: Storage, path: Path) -> ExaminedSnapshot:
+def restorable(
+    cluster: ConnectedCluster, plan: EtcdPlan, storage: Storage, path: Path
+) -> ExaminedSnapshot:
     """Returns the snapshot if it can be restored on this cluster. Raises `Inconclusive` otherwise."""
     examined = examine(storage.tools, path, _new_folder(storage), cluster.guard.journal)
     if not examined.good:
@@ -282,7 +288,7 @@ def restorable(cluster: Cluster, plan: EtcdPlan, storage: Storage, path: Path) -
     return examined
 
 
-def _record_outcome(cluster: Cluster, drill: Drill, local_nodes: list[Object]) -> None:
+def _record_outcome(cluster: ConnectedCluster, drill: Drill, local_nodes: list[Object]) -> None:
     """Replaces the nodes of a foreign snapshot, and records whether the claims and Services work."""
     try:
         # Read first, while the workloads still have their status from the snapshot. Diverged members never converge.
@@ -304,7 +310,7 @@ def _record_outcome(cluster: Cluster, drill: Drill, local_nodes: list[Object]) -
     drill.outcome = [f for f in findings if f.object and f.object.kind in kinds]
 
 
-def _replace_nodes(cluster: Cluster, drill: Drill, local_nodes: list[Object]) -> None:
+def _replace_nodes(cluster: ConnectedCluster, drill: Drill, local_nodes: list[Object]) -> None:
     try:
         eventually(
             cluster.resource("v1", "Namespace").list,
@@ -322,7 +328,7 @@ def _new_folder(storage: Storage) -> Path:
     return folder
 
 
-def _kill_members(cluster: Cluster, gateways: list[Gateway], probe: Probe) -> Fault:
+def _kill_members(cluster: ConnectedCluster, gateways: list[Gateway], probe: Probe) -> Fault:
     """Kills all etcd members, and keeps them down."""
     try:
         # Kill concurrently, because the time this takes widens the error bar of the RTO.
@@ -350,7 +356,7 @@ def _kill_members(cluster: Cluster, gateways: list[Gateway], probe: Probe) -> Fa
 
 
 def restore_members(
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     plan: EtcdPlan,
     storage: Storage,
     gateways: list[Gateway],
@@ -423,7 +429,11 @@ def _recording_error(drill: Drill, problem: str) -> Iterator[None]:
 
 
 def _record_state(
-    cluster: Cluster, drill: Drill, namespace: str, before: dict[str, Pods], servers: list[Client]
+    cluster: ConnectedCluster,
+    drill: Drill,
+    namespace: str,
+    before: dict[str, Pods],
+    servers: list[Client],
 ) -> None:
     """Records the state that a user would see now. ``before`` holds the pods of each workload before the disaster."""
     cluster.snapshot.forget()
@@ -458,7 +468,7 @@ def _record_state(
             drill.unplaced = error
 
 
-def _start_canary(cluster: Cluster, namespace: str) -> str:
+def _start_canary(cluster: ConnectedCluster, namespace: str) -> str:
     """Returns the node of a new pod. The pod is created in the run's namespace, or in another one if the snapshot
     predates it."""
     if cluster.resource("v1", "Namespace").find(namespace):
@@ -472,7 +482,7 @@ def _start_canary(cluster: Cluster, namespace: str) -> str:
             cluster.delete_namespace(scratch, wait=False)
 
 
-def _await_workloads(cluster: Cluster, drill: Drill, before: dict[str, Pods]) -> None:
+def _await_workloads(cluster: ConnectedCluster, drill: Drill, before: dict[str, Pods]) -> None:
     """Waits until each workload is as ready as before, or until the timeout. Raises `K8shaError` if they could never be
     read."""
     # A snapshot that the user supplied is older than the drill, so a workload may have been scaled

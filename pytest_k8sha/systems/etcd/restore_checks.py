@@ -25,7 +25,7 @@ from pytest_k8sha.systems.etcd import snapshot_time
 
 if TYPE_CHECKING:
     from pytest_k8sha.experiments.backups.plan import EtcdPlan, Objectives, Plan
-    from pytest_k8sha.extension import Cluster, Judge
+    from pytest_k8sha.extension import ConnectedCluster, Judge
     from pytest_k8sha.systems.etcd.restore_result import Drill, ExaminedSnapshot
 
 OWN = "RPO with a snapshot that the drill made"
@@ -104,7 +104,7 @@ def intact(judge: Judge, snapshot: ExaminedSnapshot) -> None:
     causes=[Cause("etcd-snapshot-unusable")],
 )
 def check_snapshot_age(
-    cluster: Cluster, etcd_snapshot: ExaminedSnapshot, restore_plan: Plan, judge: Judge
+    cluster: ConnectedCluster, etcd_snapshot: ExaminedSnapshot, restore_plan: Plan, judge: Judge
 ) -> None:
     """The snapshot's age is taken from the control-plane Leases inside it, not from the file's
     timestamp. The check is evaluated only if the restore plan names a snapshot (`etcd.snapshot`).
@@ -117,7 +117,9 @@ def check_snapshot_age(
     current(judge, cluster, etcd_snapshot, restore_plan.etcd)
 
 
-def current(judge: Judge, cluster: Cluster, snapshot: ExaminedSnapshot, plan: EtcdPlan) -> None:
+def current(
+    judge: Judge, cluster: ConnectedCluster, snapshot: ExaminedSnapshot, plan: EtcdPlan
+) -> None:
     """Checks that the snapshot is from this cluster and that its content is recent enough. Raises `NotEvaluated` if the
     plan names no snapshot: one that the check takes itself would always pass."""
     judge = about(judge, None)

@@ -20,7 +20,7 @@ from pytest_k8sha.systems.etcd import other_datastores
 
 if TYPE_CHECKING:
     from pytest_k8sha.experiments.backups.plan import RestorePlan
-    from pytest_k8sha.extension import Cluster, Judge, Object
+    from pytest_k8sha.extension import ConnectedCluster, Judge, Object
 
 _ETCD = ObjectRef.for_name("etcd")
 _DATASTORE = ObjectRef.for_name("the cluster's datastore")
@@ -59,7 +59,7 @@ _OPERATED_BY_VENDOR = frozenset({"openshift-azure-operator", "openshift-backplan
     reads=["cronjobs.batch", "jobs.batch", "namespaces", "nodes", "pods"],
     needs_cluster="the nodes of the control plane",
 )
-def check_schedule(cluster: Cluster, judge: Judge, restore_plan: RestorePlan) -> None:
+def check_schedule(cluster: ConnectedCluster, judge: Judge, restore_plan: RestorePlan) -> None:
     """The check passes if a CronJob saves a snapshot on a control plane node, and has succeeded recently. It does not
     show where the snapshot goes, or that it restores. A timer on a host is not visible: name its snapshot in the
     restore plan, or accept the finding.

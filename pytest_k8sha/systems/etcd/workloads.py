@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from pytest_k8sha.extension import is_being_deleted, name_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Object
+    from pytest_k8sha.extension import ConnectedCluster, Object
 
 KINDS = {
     "Deployment": ("readyReplicas", "spec", "replicas"),
@@ -25,7 +25,9 @@ class Pods(NamedTuple):
     wanted: int
 
 
-def ready(cluster: Cluster, count: Callable[[Object], int] | None = None) -> dict[str, Pods]:
+def ready(
+    cluster: ConnectedCluster, count: Callable[[Object], int] | None = None
+) -> dict[str, Pods]:
     """Returns the pod counts of each workload that is not being deleted, by ``KIND NAMESPACE/NAME``. If ``count`` is
     set, it counts the ready pods instead of the workload's status."""
     listed = cluster.resource("v1", "Namespace").list()

@@ -21,7 +21,7 @@ from pytest_k8sha.systems.external_dns.lint_rules import (
 )
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Judge
+    from pytest_k8sha.extension import ConnectedCluster, Judge
     from pytest_k8sha.models.fleet.overview import Overview
     from pytest_k8sha.plugin.session import Session
     from pytest_k8sha.systems.external_dns.records import Controller, Record
@@ -63,7 +63,7 @@ class Publisher:
         return any(records.is_in(a, b) or records.is_in(b, a) for a, b in pairs)
 
 
-def _scope(cluster: Cluster) -> Scope:
+def _scope(cluster: ConnectedCluster) -> Scope:
     """Only Deployments count as workloads, so that a cluster without external-dns needs no further list."""
     sources = {("apps", "Deployment"), *records.SOURCES.values()}
     return Scope(lambda *kind: cluster.snapshot.of_kind(*kind) if kind in sources else [])
@@ -72,7 +72,7 @@ def _scope(cluster: Cluster) -> Scope:
 def _publishers(judge: Judge, overview: Overview) -> list[Publisher]:
     """Returns the controllers of all clusters. Raises `SystemAbsent` if every cluster was read and none has one."""
 
-    def read(cluster: Cluster) -> list[Publisher]:
+    def read(cluster: ConnectedCluster) -> list[Publisher]:
         scope = _scope(cluster)
         return [Publisher(cluster.name, c, [*c.records(scope)]) for c in records.controllers(scope)]
 
@@ -102,7 +102,7 @@ def _publishers(judge: Judge, overview: Overview) -> list[Publisher]:
     ],
     reads=["deployments.apps"],
 )
-def check_records(cluster: Cluster, judge: Judge) -> None:
+def check_records(cluster: ConnectedCluster, judge: Judge) -> None:
     """The check fails when external-dns is not ready, or LNT-061 finds a mistake in its flags, an
     annotation or a DNSEndpoint.
     """

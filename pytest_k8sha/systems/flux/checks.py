@@ -16,7 +16,7 @@ from pytest_k8sha.extension import Cause, Inconclusive, Problem, check, conditio
 from pytest_k8sha.systems.flux.lint_rules import KUSTOMIZE, RULES
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Judge, Object, Scope
+    from pytest_k8sha.extension import ConnectedCluster, Judge, Object, Scope
 
 REQUIRES = [f"kind:kustomizations.{KUSTOMIZE}"]
 
@@ -74,7 +74,7 @@ def _require_recent_reconciliation(obj: Object) -> None:
         )
     ],
 )
-def check_settings(cluster: Cluster, judge: Judge) -> None:
+def check_settings(cluster: ConnectedCluster, judge: Judge) -> None:
     """The check reports the linter's errors and warnings in the Kustomizations and HelmReleases of
     the cluster.
     """
@@ -94,7 +94,7 @@ def check_settings(cluster: Cluster, judge: Judge) -> None:
         Cause("flux-not-propagating", "broken", "{object} {is|are} not up to date or not healthy")
     ],
 )
-def check_status(cluster: Cluster, judge: Judge) -> None:
+def check_status(cluster: ConnectedCluster, judge: Judge) -> None:
     """An object that is being reconciled, has no status, or has that of an earlier generation, is
     inconclusive. So is a Kustomization whose `status.history` shows no reconciliation within two
     intervals and an hour.

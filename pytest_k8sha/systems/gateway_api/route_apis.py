@@ -13,17 +13,17 @@ from pytest_k8sha.systems.gateway_api.references import references
 from pytest_k8sha.systems.gateway_api.served_gateways import served_gateways
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Finding
+    from pytest_k8sha.extension import ConnectedCluster, Finding
 
 
-def gateway_objects(cluster: Cluster, namespaces: Collection[str]) -> GatewayObjects:
+def gateway_objects(cluster: ConnectedCluster, namespaces: Collection[str]) -> GatewayObjects:
     """Returns the Gateway API objects in the given namespaces, or else in all but the system namespaces."""
     return GatewayObjects(
         cluster.snapshot.of_kind, lambda namespace: inventory.is_judged(namespace, namespaces)
     )
 
 
-def check_references(cluster: Cluster, namespaces: Collection[str]) -> list[Finding]:
+def check_references(cluster: ConnectedCluster, namespaces: Collection[str]) -> list[Finding]:
     gateways = gateway_objects(cluster, namespaces)
     controllers = RouteControllers(cluster.snapshot.of_kind)
     return controllers.added_to(references(gateways), served_gateways(gateways))

@@ -25,7 +25,7 @@ from pytest_k8sha.systems.gateway_api.objects import (
 )
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Judge, Kind, Object, Tenant
+    from pytest_k8sha.extension import ConnectedCluster, Judge, Kind, Object, Tenant
     from pytest_k8sha.systems.gateway_api.objects import Listener
 
 
@@ -42,7 +42,7 @@ REMEDY = (
 class _HostTest:
     """One kind in one namespace of a tenant, against the hosts of ``other``."""
 
-    cluster: Cluster
+    cluster: ConnectedCluster
     gateways: GatewayObjects
     kind: Kind
     tenant: Tenant
@@ -154,7 +154,7 @@ class _HostTest:
             yield "without a host name", ""
 
 
-def judge_hosts(judge: Judge, cluster: Cluster, tenant: Tenant, other: Tenant) -> None:
+def judge_hosts(judge: Judge, cluster: ConnectedCluster, tenant: Tenant, other: Tenant) -> None:
     """Checks that ``tenant`` cannot serve a host of ``other`` through the Gateway API.
 
     Tries each kind that has host names and that the cluster serves. Only dry runs name a real

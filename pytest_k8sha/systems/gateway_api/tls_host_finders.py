@@ -13,7 +13,7 @@ from pytest_k8sha.systems.gateway_api import objects
 from pytest_k8sha.systems.gateway_api.route_apis import gateway_objects
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster
+    from pytest_k8sha.extension import ConnectedCluster
 
 
 def of_listener(gateways: objects.GatewayObjects, listener: objects.Listener) -> Iterator[TlsHost]:
@@ -49,7 +49,7 @@ def of_listener(gateways: objects.GatewayObjects, listener: objects.Listener) ->
         )
 
 
-def _tls_hosts(cluster: Cluster, namespaces: Sequence[str]) -> Iterator[TlsHost | Finding]:
+def _tls_hosts(cluster: ConnectedCluster, namespaces: Sequence[str]) -> Iterator[TlsHost | Finding]:
     gateways = gateway_objects(cluster, namespaces)
     yield from gateways.unreadable(*objects.PARENTS, *objects.HOSTNAME_ROUTES)
     for listener in gateways.routes_by_listener:

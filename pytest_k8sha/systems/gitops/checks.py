@@ -11,7 +11,7 @@ from pytest_k8sha.models.backups.objects import ClusterObjects
 from pytest_k8sha.systems.gitops.first_sync.model import SYNC_KINDS
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Judge
+    from pytest_k8sha.extension import ConnectedCluster, Judge
 
 
 @check(
@@ -58,7 +58,7 @@ if TYPE_CHECKING:
     on_copy="configuration",
     tags=["recovery-time"],
 )
-def check_first_sync(cluster: Cluster, judge: Judge) -> None:
+def check_first_sync(cluster: ConnectedCluster, judge: Judge) -> None:
     """The check follows the inventories of Flux and `status.resources` of Argo CD from an empty
     cluster, and fails for what waits in a cycle. What a retry resolves passes. LNT-125 does the same
     for a repository.

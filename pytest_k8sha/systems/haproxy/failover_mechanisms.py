@@ -13,7 +13,7 @@ from pytest_k8sha.extension import MechanismKind
 
 if TYPE_CHECKING:
     from pytest_k8sha.experiments.failover.plan import Plan, Problem
-    from pytest_k8sha.extension import Cluster
+    from pytest_k8sha.extension import ConnectedCluster
 
 
 def credentials(gate: Gate, folder: Path) -> dict[str, str]:
@@ -23,7 +23,9 @@ def credentials(gate: Gate, folder: Path) -> dict[str, str]:
     return {"Authorization": f"Bearer {(folder / gate.token).read_text().strip()}"}
 
 
-def _create(gate: Gate, plan: Plan, folder: Path, _clusters: Mapping[str, Cluster]) -> Ordered:
+def _create(
+    gate: Gate, plan: Plan, folder: Path, _clusters: Mapping[str, ConnectedCluster]
+) -> Ordered:
     """The gate's commands are HTTP calls, like those of any other mechanism."""
     base = f"http://{gate.control}"
     orders = Orders(
@@ -48,7 +50,7 @@ def _validate(gate: Gate, plan: Plan, folder: Path) -> Iterator[Problem]:
 
 
 @contextmanager
-def _example(clusters: Mapping[str, Cluster], folder: Path) -> Iterator[Path]:
+def _example(clusters: Mapping[str, ConnectedCluster], folder: Path) -> Iterator[Path]:
     from pytest_k8sha.systems.haproxy.example.environment import ExampleEnvironment
 
     with ExampleEnvironment(clusters, folder) as environment:

@@ -25,7 +25,7 @@ from pytest_k8sha.systems.hnc import API_VERSION, GROUP
 from pytest_k8sha.systems.hnc.namespace_managers import DEPTH_SUFFIX
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Judge, Object
+    from pytest_k8sha.extension import ConnectedCluster, Judge, Object
 
 QUOTA = "HierarchicalResourceQuota"
 
@@ -100,7 +100,7 @@ def _condition_problem(entry: Object) -> Problem:
     requires=[f"kind:hierarchyconfigurations.{GROUP}"],
     causes=[Cause("hnc-not-applied", "broken", "HNC has not applied {object}")],
 )
-def check_hierarchies(judge: Judge, cluster: Cluster) -> None:
+def check_hierarchies(judge: Judge, cluster: ConnectedCluster) -> None:
     """The check fails for:
 
     - a HierarchyConfiguration that has a condition, or whose parent HNC has not applied;

@@ -26,7 +26,7 @@ from pytest_k8sha.models.routes.ingress_classes import CLASS, RULE, Controllers,
 from pytest_k8sha.models.workloads.model import subject
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Object
+    from pytest_k8sha.extension import ConnectedCluster, Object
 
 # The words that proxy-next-upstream accepts. Any other word is masked in findings.
 _CONDITION = re.compile(r"error|timeout|denied|invalid_header|http_\d{3}|non_idempotent|off")
@@ -47,7 +47,7 @@ class Nginx:
     settings: Mapping[str, str] | None = None
 
 
-def _read_settings(cluster: Cluster, controllers: Controllers) -> Controllers:
+def _read_settings(cluster: ConnectedCluster, controllers: Controllers) -> Controllers:
     instances = {
         name: _read_instance(cluster, name) for name in controllers.names if name.endswith(NGINX)
     }
@@ -68,7 +68,7 @@ def _infer_settings(ingresses: Sequence[Object], controllers: Controllers) -> Co
     return replace(controllers, kinds=classes, nginx={CLASS_BY_DEFAULT: Nginx()})
 
 
-def _read_instance(cluster: Cluster, controller: str) -> Nginx:
+def _read_instance(cluster: ConnectedCluster, controller: str) -> Nginx:
     """Finds the settings of an ingress-nginx by the command-line flags of its workload."""
     for kind in ("Deployment", "DaemonSet"):
         for workload in cluster.snapshot.list("apps/v1", kind):
@@ -86,7 +86,7 @@ def _read_instance(cluster: Cluster, controller: str) -> Nginx:
     return Nginx()
 
 
-def _read_config_map(cluster: Cluster, config_map: str) -> Mapping[str, str] | None:
+def _read_config_map(cluster: ConnectedCluster, config_map: str) -> Mapping[str, str] | None:
     """Returns the data of the ConfigMap ``NAMESPACE/NAME``: empty if there is none, None if it cannot be read."""
     namespace, _, name = config_map.partition("/")
     try:

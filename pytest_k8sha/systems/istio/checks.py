@@ -28,7 +28,7 @@ from pytest_k8sha.systems.istio.mesh_objects import NETWORKING, SECURITY, mesh_o
 from pytest_k8sha.systems.istio.service_meshes import remote_secrets
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Finding, Object
+    from pytest_k8sha.extension import ConnectedCluster, Finding, Object
 
 _ROUTE_KINDS = ["VirtualService", "Gateway", "ServiceEntry"]
 
@@ -47,7 +47,7 @@ _ROUTE_KINDS = ["VirtualService", "Gateway", "ServiceEntry"]
     ],
     reads=["mutatingwebhookconfigurations.admissionregistration.k8s.io", "secrets"],
 )
-def check_routes(cluster: Cluster, judge: Judge, request: Any) -> None:
+def check_routes(cluster: ConnectedCluster, judge: Judge, request: Any) -> None:
     """The check reports the errors of the linter's Istio rules in VirtualServices, Gateways and
     ServiceEntries. On a cluster, a missing Gateway, Service or subset is an error too. If the
     cluster has remote secrets, or the check may not list Secrets, it skips a route whose Services
@@ -70,7 +70,9 @@ def check_routes(cluster: Cluster, judge: Judge, request: Any) -> None:
         judge_kinds(scope_of(cluster), judge, request, _ROUTE_KINDS)
 
 
-def _judge_routes_with_peers(cluster: Cluster, judge: Judge, request: Any, unknown: str) -> None:
+def _judge_routes_with_peers(
+    cluster: ConnectedCluster, judge: Judge, request: Any, unknown: str
+) -> None:
     """Skips the routes that work only if another cluster has their Services or pods."""
 
     def findings(*, has_peers: bool) -> list[Finding]:
@@ -104,7 +106,7 @@ def _judge_routes_with_peers(cluster: Cluster, judge: Judge, request: Any, unkno
     ],
     reads=["mutatingwebhookconfigurations.admissionregistration.k8s.io"],
 )
-def check_faults(cluster: Cluster, judge: Judge, request: Any) -> None:
+def check_faults(cluster: ConnectedCluster, judge: Judge, request: Any) -> None:
     """The check passes if each injected fault is limited to callers with a header, a query parameter,
     a label or a namespace.
     """
@@ -134,7 +136,7 @@ def check_faults(cluster: Cluster, judge: Judge, request: Any) -> None:
         )
     ],
 )
-def check_access(cluster: Cluster, judge: Judge, request: Any) -> None:
+def check_access(cluster: ConnectedCluster, judge: Judge, request: Any) -> None:
     """The check reports the errors of the linter's Istio rules in AuthorizationPolicies and
     RequestAuthentications. On a cluster, a missing AuthorizationPolicy is an error too.
     """
@@ -159,7 +161,7 @@ def check_access(cluster: Cluster, judge: Judge, request: Any) -> None:
         )
     ],
 )
-def check_mtls_modes(cluster: Cluster, judge: Judge, request: Any) -> None:
+def check_mtls_modes(cluster: ConnectedCluster, judge: Judge, request: Any) -> None:
     """The mTLS mode of each pod with a sidecar or in ambient mode must be `STRICT`. So must that of each
     port in `portLevelMtls`. Gateways are not checked.
 

@@ -16,10 +16,10 @@ from pytest_k8sha.systems.istio.mesh_objects import NETWORKING, SECURITY, Cluste
 from pytest_k8sha.systems.istio.policy_evaluation import ROOT_NAMESPACES
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Finding, Judge, Object, Scope
+    from pytest_k8sha.extension import ConnectedCluster, Finding, Judge, Object, Scope
 
 
-def _mesh_config_maps(cluster: Cluster) -> list[Object]:
+def _mesh_config_maps(cluster: ConnectedCluster) -> list[Object]:
     """Returns the ConfigMaps that hold the mesh configuration.
 
     Only those in the namespace of a control plane count. Elsewhere, a tenant could have created
@@ -55,7 +55,7 @@ def _injects_from(injector: Object, namespace: str) -> bool:
     return namespace in homes or (None in homes and is_named)
 
 
-def scope_of(cluster: Cluster) -> ClusterScope:
+def scope_of(cluster: ConnectedCluster) -> ClusterScope:
     """Returns the objects of a cluster in the form that lint rules read. Each kind is read on first use."""
 
     @cache

@@ -14,7 +14,7 @@ from pytest_k8sha.systems.istio.installation_rules import GATEWAY_PORT, NETWORK
 from pytest_k8sha.systems.istio.mesh_objects import NETWORKING, spec_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Judge, Object
+    from pytest_k8sha.extension import ConnectedCluster, Judge, Object
 
 
 @check(
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     requires=[f"kind:destinationrules.{NETWORKING}"],
     causes=[Cause("istio-no-failover", "loss", "{object} cannot fail over to another locality")],
 )
-def check_localities(cluster: Cluster, judge: Judge, request: Any) -> None:
+def check_localities(cluster: ConnectedCluster, judge: Judge, request: Any) -> None:
     """The check reports the errors of the linter's Istio rules in DestinationRules. Outlier detection
     counts only for the subset or port to which it applies.
     """
@@ -52,7 +52,7 @@ def check_localities(cluster: Cluster, judge: Judge, request: Any) -> None:
         )
     ],
 )
-def check_east_west_gateways(cluster: Cluster, judge: Judge) -> None:
+def check_east_west_gateways(cluster: ConnectedCluster, judge: Judge) -> None:
     """An east-west gateway is a Service with the label `topology.istio.io/network` and the port 15443.
     It needs an external address or the type `NodePort`. Unless it was generated from a Gateway of
     the Gateway API, a Gateway of Istio with the mode `AUTO_PASSTHROUGH` must select its pods.
@@ -76,7 +76,7 @@ def check_east_west_gateways(cluster: Cluster, judge: Judge) -> None:
             judge.passed(service, "it has an address and a Gateway")
 
 
-def _is_selected(cluster: Cluster, service: Object, gateway_specs: list[Object]) -> bool:
+def _is_selected(cluster: ConnectedCluster, service: Object, gateway_specs: list[Object]) -> bool:
     """Whether one of the Gateways selects pods of the Service. One without a selector applies to all gateways."""
     selector = service["spec"].get("selector") or {}
     pods = cluster.snapshot.current("v1", "Pod", namespace_of(service))

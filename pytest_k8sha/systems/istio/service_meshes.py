@@ -19,7 +19,7 @@ from pytest_k8sha.extension import (
 )
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, MeshService, Object
+    from pytest_k8sha.extension import ConnectedCluster, MeshService, Object
 
 NETWORKING, SECURITY = "networking.istio.io/v1beta1", "security.istio.io/v1beta1"
 """Unlike v1, these are also served before Istio 1.22."""
@@ -31,7 +31,7 @@ class Istio(ServiceMesh):
     name = "Istio"
     api_group = "security.istio.io"
 
-    def enrollment(self, cluster: Cluster) -> Enrollment:
+    def enrollment(self, cluster: ConnectedCluster) -> Enrollment:
         """Returns the labels that put a namespace and its pods into the mesh.
 
         It uses the default revision if there is one, and otherwise the last by name.
@@ -127,7 +127,7 @@ class Istio(ServiceMesh):
         )
         return ClusterFailover([*self.allow_all(local), rule], [*self.allow_all(remote), rule])
 
-    def control_plane(self, cluster: Cluster) -> list[tuple[Object, str]]:
+    def control_plane(self, cluster: ConnectedCluster) -> list[tuple[Object, str]]:
         pods = cluster.resource("v1", "Pod").list(labels="app=istiod")
         running = (pod for pod in pods if value_at(pod, "status.phase") == "Running")
         return [(pod, "discovery") for pod in running if not is_being_deleted(pod)]
@@ -141,13 +141,13 @@ def _access_policies(service: MeshService, mode: str, rule: Mapping[str, object]
     ]
 
 
-def remote_secrets(cluster: Cluster) -> set[str]:
+def remote_secrets(cluster: ConnectedCluster) -> set[str]:
     """Returns the ids of the clusters whose endpoints this cluster's istiod discovers."""
     secrets = cluster.resource("v1", "Secret").list(labels="istio/multiCluster=true")
     return {cluster_id for secret in secrets for cluster_id in secret.get("data") or ()}
 
 
-def _require_one_mesh(first: Cluster, second: Cluster) -> None:
+def _require_one_mesh(first: ConnectedCluster, second: ConnectedCluster) -> None:
     """Raises `NotEvaluated` unless the two clusters are in one mesh.
 
     A cluster without its own istiod does not show its id, but it has the root certificate of its
@@ -167,7 +167,7 @@ def _require_one_mesh(first: Cluster, second: Cluster) -> None:
         )
 
 
-def _cluster_ids(cluster: Cluster) -> set[str]:
+def _cluster_ids(cluster: ConnectedCluster) -> set[str]:
     """Returns the cluster IDs that the pods of istiod are started with."""
     ids = set()
     for pod in cluster.resource("v1", "Pod").list(labels="app=istiod"):
@@ -178,7 +178,7 @@ def _cluster_ids(cluster: Cluster) -> set[str]:
     return ids
 
 
-def _root_certificates(cluster: Cluster) -> set[str]:
+def _root_certificates(cluster: ConnectedCluster) -> set[str]:
     """Returns the root certificates that istiod publishes in the namespaces."""
     config_maps = cluster.resource("v1", "ConfigMap").list(
         fields="metadata.name=istio-ca-root-cert"

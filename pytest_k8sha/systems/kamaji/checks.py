@@ -12,7 +12,7 @@ from pytest_k8sha.models.workloads.controls import REDUNDANCY
 from pytest_k8sha.systems.kamaji import GROUP, lint_rules
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Finding, Judge, Object, Scope
+    from pytest_k8sha.extension import ConnectedCluster, Finding, Judge, Object, Scope
 
 STATE = "status.kubernetesResources.version.status"
 
@@ -74,7 +74,7 @@ def _ready_replicas(control_plane: Object, scope: Scope) -> int:
         )
     ],
 )
-def check_isolation(judge: Judge, cluster: Cluster) -> None:
+def check_isolation(judge: Judge, cluster: ConnectedCluster) -> None:
     """The check fails if:
 
     - two control planes share a schema, in one DataStore or in two with a common endpoint;
@@ -108,7 +108,7 @@ def check_isolation(judge: Judge, cluster: Cluster) -> None:
         ),
     ],
 )
-def check_availability(judge: Judge, cluster: Cluster) -> None:
+def check_availability(judge: Judge, cluster: ConnectedCluster) -> None:
     """The check fails if:
 
     - a control plane has one replica, is not ready or blocks writes;

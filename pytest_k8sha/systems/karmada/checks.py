@@ -25,7 +25,7 @@ from pytest_k8sha.systems.karmada.lint_rules import (
 )
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Judge, Object, Scope
+    from pytest_k8sha.extension import ConnectedCluster, Judge, Object, Scope
 
 REQUIRES = [f"kind:propagationpolicies.{POLICY}"]
 _HAVE_HEALTH = {"Deployment", "StatefulSet", "DaemonSet"}
@@ -172,7 +172,7 @@ def _evicts(taint_spec: Object, policy: Object) -> bool:
         )
     ],
 )
-def check_policies(cluster: Cluster, judge: Judge) -> None:
+def check_policies(cluster: ConnectedCluster, judge: Judge) -> None:
     """The check reports the linter's errors and warnings for Karmada's policies on the hub."""
     judge_objects(judge, cluster, RULES, "policy of Karmada")
 
@@ -192,7 +192,7 @@ def check_policies(cluster: Cluster, judge: Judge) -> None:
         )
     ],
 )
-def check_status(cluster: Cluster, judge: Judge) -> None:
+def check_status(cluster: ConnectedCluster, judge: Judge) -> None:
     """If the health of a binding is Unknown, a Deployment, StatefulSet or DaemonSet is inconclusive,
     and any other kind is skipped.
 
@@ -232,7 +232,7 @@ def check_status(cluster: Cluster, judge: Judge) -> None:
         )
     ],
 )
-def check_eviction(cluster: Cluster, judge: Judge) -> None:
+def check_eviction(cluster: ConnectedCluster, judge: Judge) -> None:
     """Judges each propagation policy that divides replicas or sets `spec.failover.cluster`. It fails
     if no ClusterTaintPolicy adds a `NoExecute` taint. It is inconclusive if some do, but none of
     them is known to apply to the loss of one of its members.

@@ -13,7 +13,7 @@ from pytest_k8sha.systems.kcp import API_BINDING, WORKSPACE
 from pytest_k8sha.systems.kcp.lint_rules import RULES
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Finding, Judge, Object, Scope
+    from pytest_k8sha.extension import ConnectedCluster, Finding, Judge, Object, Scope
 
 PHASES = {"Workspace": "Ready", "APIBinding": "Bound"}
 
@@ -56,7 +56,7 @@ def _status(obj: Object, _: Scope) -> Iterator[Finding]:
         ),
     ],
 )
-def check_workspaces(judge: Judge, cluster: Cluster) -> None:
+def check_workspaces(judge: Judge, cluster: ConnectedCluster) -> None:
     """The check fails if:
 
     - a Workspace or APIBinding is not ready;

@@ -11,7 +11,7 @@ from pytest_k8sha.models.workloads.controls import REDUNDANCY
 from pytest_k8sha.systems.keepalived.text_formats import FORMAT
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Judge
+    from pytest_k8sha.extension import ConnectedCluster, Judge
 
 
 @check(
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     ],
     reads=permissions.WORKLOADS,
 )
-def check_configuration(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
+def check_configuration(cluster: ConnectedCluster, namespaces: list[str], judge: Judge) -> None:
     """The check applies the linter's rules to the file of a Keepalived that runs in a Deployment,
     DaemonSet or StatefulSet. It fails on errors, and on an address that does not depend on the
     proxy. A keepalived.conf with `include`, `@HOST` or `$NAME=` lines is inconclusive.

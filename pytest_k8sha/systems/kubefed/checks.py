@@ -17,7 +17,7 @@ from pytest_k8sha.extension import Cause, Inconclusive, Problem, check, conditio
 from pytest_k8sha.systems.kubefed.lint_rules import KINDS, RULES, TYPES
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Judge, Object, Scope
+    from pytest_k8sha.extension import ConnectedCluster, Judge, Object, Scope
 
 CORE = "core.kubefed.io"
 REQUIRES = [f"kind:kubefedclusters.{CORE}"]
@@ -85,7 +85,7 @@ def _propagation(obj: Object, scope: Scope) -> Iterator[Problem]:
         )
     ],
 )
-def check_settings(cluster: Cluster, judge: Judge) -> None:
+def check_settings(cluster: ConnectedCluster, judge: Judge) -> None:
     """The check reports the linter's errors and warnings for KubeFed's objects on the hub."""
     judge_objects(judge, cluster, RULES, "federated object")
 
@@ -105,7 +105,7 @@ def check_settings(cluster: Cluster, judge: Judge) -> None:
         )
     ],
 )
-def check_status(cluster: Cluster, judge: Judge) -> None:
+def check_status(cluster: ConnectedCluster, judge: Judge) -> None:
     """Each federated object must also be in at least one cluster, and in a federated namespace
     unless KubeFed is limited to one namespace.
 

@@ -27,7 +27,7 @@ from pytest_k8sha.systems.linkerd.policy_evaluation import has_proxy, parent_sta
 from pytest_k8sha.systems.linkerd.policy_rules import AUTHENTICATIONS, GROUP, TARGETS
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Finding, Judge, Object
+    from pytest_k8sha.extension import ConnectedCluster, Finding, Judge, Object
 
 MIRROR = "mirror.linkerd.io/mirrored-service"
 SOURCE_CLUSTER = "mirror.linkerd.io/cluster-name"
@@ -57,7 +57,7 @@ def _problems(mistakes: Iterable[Finding]) -> list[Problem]:
         )
     ],
 )
-def check_policies(cluster: Cluster, judge: Judge) -> None:
+def check_policies(cluster: ConnectedCluster, judge: Judge) -> None:
     """The check finds:
 
     - a Server whose pods lack a proxy or its port;
@@ -149,7 +149,7 @@ def missing_references(policy: Object, scope: Scope) -> Iterator[Problem]:
         Cause("linkerd-route-broken", "broken", "{object} {does|do} not route requests as written")
     ],
 )
-def check_traffic(cluster: Cluster, judge: Judge, namespaces: Sequence[str]) -> None:
+def check_traffic(cluster: ConnectedCluster, judge: Judge, namespaces: Sequence[str]) -> None:
     """The check finds the mistakes of LNT-043 in routes, such as weights that are all 0 or a backend
     with a port that its Service lacks. It also finds a weighted backend that does not exist, and a
     route that its parent did not accept. An HTTPRoute without problems is inconclusive until
@@ -200,7 +200,7 @@ def _missing_backends(route: Object, scope: Scope) -> Iterator[Problem]:
         Cause("linkerd-mirror-broken", "loss", "{object} cannot carry traffic to another cluster")
     ],
 )
-def check_links(cluster: Cluster, judge: Judge) -> None:
+def check_links(cluster: ConnectedCluster, judge: Judge) -> None:
     """The check finds a Link without credentials, a selector, or the details of its gateway. It also
     finds a Service that failed to mirror, and a mirror without a Link or a ready endpoint. A Link
     that mirrors no Service is inconclusive.

@@ -18,7 +18,7 @@ from pytest_k8sha.extension import (
 from pytest_k8sha.systems.linkerd.policy_evaluation import GROUP, has_proxy
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, MeshService, Object
+    from pytest_k8sha.extension import ConnectedCluster, MeshService, Object
 
 INJECT = "linkerd.io/inject"
 COMPONENT = "linkerd.io/control-plane-component"
@@ -34,7 +34,7 @@ class Linkerd(ServiceMesh):
     api_group = GROUP
     discovers_on_first_use = True
 
-    def enrollment(self, cluster: Cluster) -> Enrollment:
+    def enrollment(self, cluster: ConnectedCluster) -> Enrollment:
         configurations = cluster.resource(
             "admissionregistration.k8s.io/v1", "MutatingWebhookConfiguration"
         ).list()
@@ -122,7 +122,7 @@ class Linkerd(ServiceMesh):
         exported = merge(remote.manifest(), {"metadata": {"labels": labels}})
         return ClusterFailover([*self.allow_all(local), split], [*self.allow_all(remote), exported])
 
-    def control_plane(self, cluster: Cluster) -> list[tuple[Object, str]]:
+    def control_plane(self, cluster: ConnectedCluster) -> list[tuple[Object, str]]:
         return [
             (pod, container)
             for pod in cluster.resource("v1", "Pod").list(labels=COMPONENT)
@@ -160,7 +160,7 @@ def _authorization(service: MeshService, kind: str, name: str, *required: Object
     return service.object(f"{GROUP}/v1alpha1", "AuthorizationPolicy", spec)
 
 
-def _link(local: Cluster, remote: Cluster) -> Object:
+def _link(local: ConnectedCluster, remote: ConnectedCluster) -> Object:
     """Returns the Link that has the name of the remote cluster, or an address of its gateway."""
     gateways = remote.resource("v1", "Service").list(fields="metadata.name=linkerd-gateway")
     entries = [

@@ -26,7 +26,7 @@ from pytest_k8sha.systems.longhorn import placement, recurring_jobs
 from pytest_k8sha.systems.longhorn.recurring_jobs import API_VERSION, LINKED_CLONE
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster
+    from pytest_k8sha.extension import ConnectedCluster
 
 
 MIN_FREE = 0.25
@@ -35,7 +35,7 @@ SHARE_ZONES = "replica-zone-soft-anti-affinity"
 """The setting that lets the replicas of a volume share a zone."""
 
 
-def fix_replicas(cluster: Cluster, volume: Object, problem: Problem) -> Fix | None:
+def fix_replicas(cluster: ConnectedCluster, volume: Object, problem: Problem) -> Fix | None:
     """Returns a fix if the volume is attached and healthy, and three nodes have a replica of it or room for one."""
     spec = volume["spec"]
     status = volume.get("status") or {}
@@ -56,7 +56,7 @@ def fix_replicas(cluster: Cluster, volume: Object, problem: Problem) -> Fix | No
     return Fix(summary, (patch,))
 
 
-def _count_failure_domains(cluster: Cluster, volume: Object) -> int:
+def _count_failure_domains(cluster: ConnectedCluster, volume: Object) -> int:
     """Counts the nodes that can hold a replica, or their zones if two replicas must not share one."""
     namespace = volume["metadata"]["namespace"]
     nodes = cluster.snapshot.list(API_VERSION, "Node", namespace)

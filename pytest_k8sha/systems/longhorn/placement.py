@@ -11,7 +11,7 @@ from pytest_k8sha.extension import Cause, NotEvaluated, Problem, check, name_of,
 from pytest_k8sha.systems.longhorn.recurring_jobs import API_VERSION
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Judge, Object
+    from pytest_k8sha.extension import ConnectedCluster, Judge, Object
 
 SHARE_NODES = "replica-soft-anti-affinity"
 """The setting that lets the replicas of a volume share a node."""
@@ -36,7 +36,7 @@ _REBALANCE = "set spec.replicaAutoBalance: best-effort, so that Longhorn builds 
         )
     ],
 )
-def check_placement(cluster: Cluster, judge: Judge) -> None:
+def check_placement(cluster: ConnectedCluster, judge: Judge) -> None:
     """Replicas may be in one zone only if no other zone has a node for one. Soft anti-affinity for
     nodes fails, because it lets Longhorn rebuild a replica next to another. A volume with fewer
     than two scheduled replicas is skipped, and left to AVL-STO-002.

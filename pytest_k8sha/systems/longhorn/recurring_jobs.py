@@ -27,7 +27,7 @@ from pytest_k8sha.extension import (
 from pytest_k8sha.models.workloads.model import age
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Judge, Object
+    from pytest_k8sha.extension import ConnectedCluster, Judge, Object
 
 
 API_VERSION = "longhorn.io/v1beta2"
@@ -70,7 +70,7 @@ NOT_BACKED_UP = "longhorn-volume-not-backed-up"
     causes=[Cause(NOT_BACKED_UP, "loss", "{object} {is|are} not backed up on schedule")],
     reads=["cronjobs.batch"],
 )
-def judge_volumes(judge: Judge, cluster: Cluster) -> None:
+def judge_volumes(judge: Judge, cluster: ConnectedCluster) -> None:
     """Each volume needs a recurring job that creates backups or snapshots. Backups also need an
     available BackupTarget, a newest Backup that did not fail, and a `lastBackupAt` that is not
     overdue. With only snapshots, the CronJob of one job must have succeeded on schedule.
@@ -119,7 +119,7 @@ def judge_volumes(judge: Judge, cluster: Cluster) -> None:
         judge.add(problems or [coverage])
 
 
-def _last_successful_runs(cluster: Cluster, namespace: str) -> dict[str, str | None]:
+def _last_successful_runs(cluster: ConnectedCluster, namespace: str) -> dict[str, str | None]:
     """Returns when each CronJob last succeeded. That of a recurring job has the job's name."""
     cron_jobs = cluster.resource("batch/v1", "CronJob").list(namespace)
     return {name_of(each): value_at(each, "status.lastSuccessfulTime") for each in cron_jobs}
@@ -157,14 +157,14 @@ def _last_snapshot_run(volume: Object, job: Object, last: str | None) -> Finding
     return Finding.skipped(volume, f"the first run of its snapshot job {name} is not due yet")
 
 
-def _runs_while_detached(cluster: Cluster) -> bool:
+def _runs_while_detached(cluster: ConnectedCluster) -> bool:
     for setting in cluster.resource(API_VERSION, "Setting").list():
         if setting["metadata"]["name"] == WHILE_DETACHED and setting.get("value") == "true":
             return True
     return False
 
 
-def _list_or_error(cluster: Cluster, kind: str) -> Sequence[Object] | K8shaError:
+def _list_or_error(cluster: ConnectedCluster, kind: str) -> Sequence[Object] | K8shaError:
     """Returns the objects of a kind, or the error if they cannot be listed."""
     try:
         return cluster.resource(API_VERSION, kind).list()

@@ -26,7 +26,7 @@ from pytest_k8sha.systems.submariner.internal_imports import internal_imports
 
 if TYPE_CHECKING:
     from pytest_k8sha.experiments.federation.plan import Plan
-    from pytest_k8sha.extension import Cluster, Judge, Object
+    from pytest_k8sha.extension import ConnectedCluster, Judge, Object
     from pytest_k8sha.models.fleet.overview import Overview
 
 
@@ -132,7 +132,7 @@ def look(fleet_state: Overview, plan: Plan) -> FleetServices:
     return survey
 
 
-def _member(cluster: Cluster, cluster_id: str) -> ClusterSetMember:
+def _member(cluster: ConnectedCluster, cluster_id: str) -> ClusterSetMember:
     """Reads the exports and imports of a cluster. ``cluster_id`` is its id from the plan, or empty."""
     discovery = cluster.client.discovery
     kinds = [discovery.by_plural(GROUP, plural) for plural in ("serviceexports", "serviceimports")]
@@ -147,7 +147,7 @@ def _member(cluster: Cluster, cluster_id: str) -> ClusterSetMember:
     return ClusterSetMember(cluster_id or _identity(cluster), any(kinds), exports, imports)
 
 
-def _identity(cluster: Cluster) -> str:
+def _identity(cluster: ConnectedCluster) -> str:
     """Returns the cluster's id in its ClusterSet: from its ClusterProperty, or else its name in the fleet."""
     kind = cluster.client.discovery.by_plural(*PROPERTIES)
     cluster_property = (

@@ -29,7 +29,7 @@ from pytest_k8sha.systems.metallb.lint_rules import (
 )
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Judge, Object
+    from pytest_k8sha.extension import ConnectedCluster, Judge, Object
 
 _ANNOUNCE_REMEDY = (
     "an advertisement must select the Service, and a node with a ready speaker and without the label "
@@ -56,7 +56,7 @@ _ANNOUNCE_REMEDY = (
     ],
     reads=["daemonsets.apps", "endpointslices.discovery.k8s.io"],
 )
-def check_pools(cluster: Cluster, judge: Judge) -> None:
+def check_pools(cluster: ConnectedCluster, judge: Judge) -> None:
     """The check fails when a MetalLB pool is invalid, overlaps another, contains a node, or is not
     advertised. It also fails when a pending Service requests an address or a pool that does not
     exist.

@@ -24,7 +24,7 @@ from pytest_k8sha.systems.minio.client import ALIAS, Client
 from pytest_k8sha.systems.minio.discovery import Minio, discover
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, ObjectRef
+    from pytest_k8sha.extension import ConnectedCluster, ObjectRef
 
 UNDO_NAME = "minio-bucket"
 _BATCH = 200
@@ -134,7 +134,7 @@ def temporary_bucket(
         end_fault(minio.cluster, entry)
 
 
-def remove(cluster: Cluster, details: Mapping[str, Any]) -> None:
+def remove(cluster: ConnectedCluster, details: Mapping[str, Any]) -> None:
     """Removes a temporary bucket from every deployment of its namespace. Idempotent. Raises `WaitTimeout`."""
 
     def attempt(*, needs_all_servers: bool) -> str:
@@ -167,7 +167,7 @@ def remove(cluster: Cluster, details: Mapping[str, Any]) -> None:
 
 
 @contextmanager
-def ledger_bucket(cluster: Cluster, namespace: str, timeout: float) -> Iterator[Bucket]:
+def ledger_bucket(cluster: ConnectedCluster, namespace: str, timeout: float) -> Iterator[Bucket]:
     """Provides a bucket in the only deployment of a namespace, reached through its Service."""
     deployments, errors = discover(cluster, [namespace])
     if len(deployments) != 1:

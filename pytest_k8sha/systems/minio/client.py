@@ -10,7 +10,7 @@ from pytest_k8sha.clusters.kube.streaming.execute import ExecResult, execute
 from pytest_k8sha.extension import Inconclusive
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster
+    from pytest_k8sha.extension import ConnectedCluster
 
 SCRIPT = Path(__file__).with_name("client.sh").read_text()
 """Finds the root credentials where the server does, and runs ``mc`` with a temporary configuration in memory. It does
@@ -27,7 +27,7 @@ _EXEC_MARGIN = 10.0
 class Client:
     """``mc`` in one container, connected to ``url``."""
 
-    cluster: Cluster
+    cluster: ConnectedCluster
     namespace: str
     pod: str
     container: str

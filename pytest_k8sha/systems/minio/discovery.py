@@ -26,7 +26,7 @@ from pytest_k8sha.systems.minio.client import ALIAS, Client
 from pytest_k8sha.systems.minio.layout import Layout
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Object
+    from pytest_k8sha.extension import ConnectedCluster, Object
 
 DEFAULT_PORT = 9000
 # Matches "minio server" and "minio --certs-dir /certs server".
@@ -62,7 +62,7 @@ class Minio:
     """One deployment: the servers that share their objects. ``pods`` are all MinIO pods of its namespace, and
     ``contact`` is the one that reported the layout."""
 
-    cluster: Cluster
+    cluster: ConnectedCluster
     namespace: str
     pods: Mapping[str, Object]
     contact: str
@@ -95,7 +95,7 @@ class Minio:
 
 
 def discover(
-    cluster: Cluster, namespaces: Collection[str]
+    cluster: ConnectedCluster, namespaces: Collection[str]
 ) -> tuple[list[Minio], dict[ObjectRef, K8shaError]]:
     """Returns the deployments in the namespaces, or in all but the system namespaces, and the error of each server pod
     that belongs to none of them."""
@@ -123,7 +123,9 @@ def discover(
     return deployments, errors
 
 
-def _server_pods(cluster: Cluster, namespaces: Collection[str]) -> dict[str, dict[str, Object]]:
+def _server_pods(
+    cluster: ConnectedCluster, namespaces: Collection[str]
+) -> dict[str, dict[str, Object]]:
     """Returns the pods that run a MinIO server, by namespace and name."""
     by_namespace: dict[str, dict[str, Object]] = {}
     for requested in namespaces or [""]:  # "" lists all namespaces
@@ -135,13 +137,13 @@ def _server_pods(cluster: Cluster, namespaces: Collection[str]) -> dict[str, dic
     return by_namespace
 
 
-def _local_client(cluster: Cluster, pod: Object, scheme: str) -> Client:
+def _local_client(cluster: ConnectedCluster, pod: Object, scheme: str) -> Client:
     container = server_container(pod["spec"]) or {}
     url = f"{scheme}://127.0.0.1:{api_port(container)}"
     return Client(cluster, pod["metadata"]["namespace"], name_of(pod), container["name"], url)
 
 
-def _ask(cluster: Cluster, pods: Mapping[str, Object], name: str) -> tuple[str, Layout]:
+def _ask(cluster: ConnectedCluster, pods: Mapping[str, Object], name: str) -> tuple[str, Layout]:
     """Returns the URL scheme of a server and the layout that it reports. The response is not kept or quoted, because
     it includes the server's environment variables."""
     by_ip = {value_at(pod, "status.podIP"): pod_name for pod_name, pod in pods.items()}

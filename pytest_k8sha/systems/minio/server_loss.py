@@ -21,7 +21,7 @@ from pytest_k8sha.systems.minio.discovery import Minio, discover
 
 if TYPE_CHECKING:
     from pytest_k8sha.experiments.probes.traffic_thresholds import Thresholds
-    from pytest_k8sha.extension import Cluster, Judge
+    from pytest_k8sha.extension import ConnectedCluster, Judge
 
 REMEDIES = Remedies(
     quorum="deploy a new MinIO with four or more servers in one `minio server http://HOST-{0...3}/data` command, each "
@@ -50,7 +50,7 @@ REMEDIES = Remedies(
     ],
 )
 def check_server_loss(
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     namespaces: list[str],
     thresholds: Thresholds,
     private_folder: Path,
@@ -86,7 +86,7 @@ def check_server_loss(
 
 
 def lose_servers(
-    cluster: Cluster, judge: Judge, namespaces: Collection[str], limit: float, folder: Path
+    cluster: ConnectedCluster, judge: Judge, namespaces: Collection[str], limit: float, folder: Path
 ) -> None:
     """Runs the experiment on each deployment in turn.
 

@@ -13,7 +13,7 @@ from pytest_k8sha.systems.ocm.lint_rules import CLUSTER, RULES, WORK
 from pytest_k8sha.systems.ocm.work_pods import without_ready_pods
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Judge, Object, Scope
+    from pytest_k8sha.extension import ConnectedCluster, Judge, Object, Scope
 
 REQUIRES = [f"kind:placements.{CLUSTER}"]
 
@@ -115,7 +115,7 @@ _STATUS_RULES = {
         )
     ],
 )
-def check_settings(cluster: Cluster, judge: Judge) -> None:
+def check_settings(cluster: ConnectedCluster, judge: Judge) -> None:
     """The check reports the linter's errors and warnings for the Placements, bindings and works on
     the hub.
     """
@@ -135,7 +135,7 @@ def check_settings(cluster: Cluster, judge: Judge) -> None:
         Cause("ocm-not-propagating", "broken", "{object} {is|are} not up to date or not healthy")
     ],
 )
-def check_status(cluster: Cluster, judge: Judge) -> None:
+def check_status(cluster: ConnectedCluster, judge: Judge) -> None:
     """Each cluster must be accepted and available, and each Placement satisfied. Each work must be
     applied and not degraded, and each rollout must have reached all selected clusters.
 

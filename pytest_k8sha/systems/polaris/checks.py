@@ -13,7 +13,7 @@ from pytest_k8sha.models.workloads.resource_checks import evaluate_object
 from pytest_k8sha.systems.polaris import WEBHOOK, lint_rules
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Container, Finding, Judge, Object
+    from pytest_k8sha.extension import ConnectedCluster, Container, Finding, Judge, Object
 
 
 @check(
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     causes=[Cause("polaris-admits", "exposed", "{object} {lets|let} tenants get past Polaris")],
     reads=["validatingwebhookconfigurations.admissionregistration.k8s.io"],
 )
-def check_webhook(judge: Judge, cluster: Cluster) -> None:
+def check_webhook(judge: Judge, cluster: ConnectedCluster) -> None:
     """Polaris has no API of its own, so the check lists the cluster's webhooks to find
     `polaris.fairwinds.com`. Like `k8sha lint`, it reads the flags of that webhook, its ConfigMap
     and its registration, and reports:
@@ -71,7 +71,7 @@ def check_webhook(judge: Judge, cluster: Cluster) -> None:
                 judge.inconclusive(container.pod.owner, reason)
 
 
-def _installation(cluster: Cluster, namespace: str | None) -> Scope:
+def _installation(cluster: ConnectedCluster, namespace: str | None) -> Scope:
     """Returns the Deployments and ConfigMaps of the webhook's namespace. One that is called by URL has none."""
     objects = {}
     if namespace:

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.checks.restore.databases.dump_restore import DumpScripts, ScratchServer, Table
     from pytest_k8sha.experiments.backups.plan import ApplicationPlan
     from pytest_k8sha.extension import (
-        Cluster,
+        ConnectedCluster,
         Object,
         Replication,
         Server,
@@ -169,7 +169,7 @@ class Postgres(PostgresDatabase):
 
     def __init__(
         self,
-        cluster: Cluster,
+        cluster: ConnectedCluster,
         family: Family,
         namespace: str,
         name: str,
@@ -228,7 +228,9 @@ class PostgresOperator:
     def selector(self) -> str:
         return "; ".join(f"{family.marks} ({family.name})" for family in POSTGRES_FAMILIES)
 
-    def discover(self, cluster: Cluster, namespaces: Collection[str] = ()) -> list[Postgres]:
+    def discover(
+        self, cluster: ConnectedCluster, namespaces: Collection[str] = ()
+    ) -> list[Postgres]:
         databases: dict[tuple[str, ...], Postgres] = {}
         for family in POSTGRES_FAMILIES:
             for pod in cluster.resource("v1", "Pod").list(labels=family.marks):

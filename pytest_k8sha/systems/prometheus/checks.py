@@ -15,7 +15,7 @@ from pytest_k8sha.systems.prometheus import GROUP
 from pytest_k8sha.systems.prometheus.mistakes import NOT_ANALYZED, UNUSED
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Finding, Judge, Object
+    from pytest_k8sha.extension import ConnectedCluster, Finding, Judge, Object
 
 CONTROLS = ["SOC2:CC7.2", "ISO-27001:A.8.16", "NIST-800-53r5:SI-4", "DORA:10"]
 
@@ -31,7 +31,7 @@ _RESOURCES = {
 }
 
 
-def _scope(cluster: Cluster) -> Scope:
+def _scope(cluster: ConnectedCluster) -> Scope:
     """Returns the cluster's objects in the form that the lint rules read.
 
     Lists each kind when a rule first needs it.
@@ -101,7 +101,7 @@ def _report(judge: Judge, obj: Object, problems: list[Problem], passed_message: 
         )
     ],
 )
-def check_rules(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
+def check_rules(cluster: ConnectedCluster, namespaces: list[str], judge: Judge) -> None:
     """The check reports the errors that the linter's Prometheus rules find in PrometheusRules, and
     a histogram quantile without the label `le`. An expression that the linter cannot analyze is
     listed as skipped.
@@ -132,7 +132,7 @@ def check_rules(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
         )
     ],
 )
-def check_loaded(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
+def check_loaded(cluster: ConnectedCluster, namespaces: list[str], judge: Judge) -> None:
     """The check fails if no server selects a rule or monitor, or a monitor has no target or names
     the wrong port.
 
@@ -218,7 +218,7 @@ def check_redundancy(prometheus: Object) -> Iterator[Problem]:
     ],
     reads=["statefulsets.apps"],
 )
-def check_servers(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
+def check_servers(cluster: ConnectedCluster, namespaces: list[str], judge: Judge) -> None:
     """The check fails if a Prometheus or ThanosRuler is not available or not reconciled, or has
     alerts but no Alertmanager.
 
@@ -245,7 +245,7 @@ def check_servers(cluster: Cluster, namespaces: list[str], judge: Judge) -> None
         _report(judge, server, problems, "it is available, and reports no failure")
 
 
-def _availability_problems(cluster: Cluster, server: Object) -> Iterator[Problem]:
+def _availability_problems(cluster: ConnectedCluster, server: Object) -> Iterator[Problem]:
     # Older operators write no conditions. Without a StatefulSet either, no operator has seen the server.
     stateful_sets = [] if conditions_of(server) else _stateful_sets_of(cluster, server)
     if not stateful_sets:
@@ -259,7 +259,7 @@ def _availability_problems(cluster: Cluster, server: Object) -> Iterator[Problem
             yield Problem(message, "not-available", remedy="read the events and logs of its pods")
 
 
-def _stateful_sets_of(cluster: Cluster, server: Object) -> list[Object]:
+def _stateful_sets_of(cluster: ConnectedCluster, server: Object) -> list[Object]:
     name = f"{_STATEFUL_SET_PREFIXES[server['kind']]}-{name_of(server)}"
     candidates = cluster.snapshot.current("apps/v1", "StatefulSet", server["metadata"]["namespace"])
     return [obj for obj in candidates if name_of(obj).partition("-shard-")[0] == name]
@@ -296,7 +296,7 @@ def status_problems(server: Object) -> Iterator[Problem]:
     reads=["statefulsets.apps"],
     needs_cluster="the StatefulSets that the operator generates",
 )
-def check_silences(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
+def check_silences(cluster: ConnectedCluster, namespaces: list[str], judge: Judge) -> None:
     """The check reads the StatefulSets that the Prometheus Operator generates for Alertmanagers."""
     alertmanagers = []
     for namespace in namespaces or [""]:

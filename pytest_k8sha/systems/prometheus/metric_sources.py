@@ -17,7 +17,7 @@ from pytest_k8sha.systems.prometheus.fields import mappings
 from pytest_k8sha.systems.prometheus.series import MIRRORED
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster
+    from pytest_k8sha.extension import ConnectedCluster
 
 
 def _query_problem(query: str) -> str:
@@ -75,7 +75,7 @@ def _rules_in_file(path: Path) -> list[DeclaredRule]:
     return rules
 
 
-def _rules_on_cluster(cluster: Cluster) -> list[DeclaredRule]:
+def _rules_on_cluster(cluster: ConnectedCluster) -> list[DeclaredRule]:
     if lacks_system(cluster.capabilities, [GROUP]):
         return []
     objects = cluster.resource(f"{GROUP}/v1", "PrometheusRule").list()

@@ -32,7 +32,7 @@ from pytest_k8sha.systems.rancher.namespace_managers import PROJECT
 if TYPE_CHECKING:
     from fractions import Fraction
 
-    from pytest_k8sha.extension import Cluster, Judge, Object
+    from pytest_k8sha.extension import ConnectedCluster, Judge, Object
 
 LOCAL = "local"
 """The cluster on which Rancher runs. It holds the Projects of all clusters."""
@@ -163,7 +163,7 @@ def project_id_problems(namespace: Object) -> Iterator[Problem]:
         )
     ],
 )
-def check_namespaces(judge: Judge, cluster: Cluster) -> None:
+def check_namespaces(judge: Judge, cluster: ConnectedCluster) -> None:
     """The check finds a namespace whose project is missing or misnamed, or whose quota is missing or
     does not fit. It also finds a project whose namespaces together get more than its quota.
 

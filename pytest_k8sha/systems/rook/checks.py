@@ -27,7 +27,7 @@ from pytest_k8sha.systems.rook.redundancy import (
 )
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Judge, Object
+    from pytest_k8sha.extension import ConnectedCluster, Judge, Object
 
 MAX_HEALTH_AGE = 600.0
 """Seconds after which the reported health is stale, in addition to the health check interval of the CephCluster. By
@@ -48,7 +48,7 @@ default the Rook operator checks the health every minute."""
     ],
     on_manifests=redundancy,
 )
-def check_ceph(cluster: Cluster, judge: Judge) -> None:
+def check_ceph(cluster: ConnectedCluster, judge: Judge) -> None:
     """Ceph needs 3 monitors and 2 managers, none of which may share a node. Each pool needs 3
     copies or 2 coding chunks, and must not have `failureDomain: osd`. The status must be
     `HEALTH_OK`.
@@ -76,7 +76,7 @@ def check_ceph(cluster: Cluster, judge: Judge) -> None:
         )
     ],
 )
-def check_failure_domains(cluster: Cluster, judge: Judge) -> None:
+def check_failure_domains(cluster: ConnectedCluster, judge: Judge) -> None:
     """Each copy or chunk of a pool needs a host or zone with a ready OSD. A quorum of monitors must
     remain after the loss of any node. If the OSDs span three zones, the monitors and pools must
     also survive the loss of one.
@@ -107,7 +107,9 @@ def check_failure_domains(cluster: Cluster, judge: Judge) -> None:
             _judge_pools(cluster, judge, namespace, osds)
 
 
-def _judge_pools(cluster: Cluster, judge: Judge, namespace: str, osds: list[Object]) -> None:
+def _judge_pools(
+    cluster: ConnectedCluster, judge: Judge, namespace: str, osds: list[Object]
+) -> None:
     """Judges whether the ready ``osds`` are in enough failure domains for each pool of a Ceph cluster."""
     for kind in ("CephBlockPool", "CephFilesystem", "CephObjectStore"):
         for owner in cluster.snapshot.of_kind("ceph.rook.io", kind):

@@ -14,7 +14,7 @@ from pytest_k8sha.extension import Fix, labels_of, value_at
 from pytest_k8sha.models.workloads.resource_checks import describe_patch
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Object, Problem
+    from pytest_k8sha.extension import ConnectedCluster, Object, Problem
 
 DAEMONS = {"mon": (COPIES, 3), "mgr": (2, 1)}
 """The required number of each daemon, and the default of Rook."""
@@ -25,7 +25,7 @@ LOCATION = "topology-location-"
 """Begins the labels with the CRUSH location of an OSD pod."""
 
 
-def fix_cluster(cluster: Cluster, ceph: Object, problem: Problem) -> Fix | None:
+def fix_cluster(cluster: ConnectedCluster, ceph: Object, problem: Problem) -> Fix | None:
     """Adds monitors or managers, or forbids them to share a node if they do not share one now."""
     if not _is_changeable(ceph):
         return None
@@ -55,7 +55,7 @@ def fix_cluster(cluster: Cluster, ceph: Object, problem: Problem) -> Fix | None:
     return Fix(summary, (changes.patch(ceph, {"spec": spec}, "merge"),))
 
 
-def fix_pools(cluster: Cluster, owner: Object, problem: Problem) -> Fix | None:
+def fix_pools(cluster: ConnectedCluster, owner: Object, problem: Problem) -> Fix | None:
     """Gives replicated pools a third copy, or spreads their copies over hosts."""
     namespace = owner["metadata"]["namespace"]
     cephs = cluster.snapshot.current("ceph.rook.io/v1", "CephCluster", namespace)
@@ -129,7 +129,7 @@ def _is_changeable(ceph: Object) -> bool:
     return value_at(ceph, "status.ceph.health") == "HEALTH_OK" and not is_special
 
 
-def ready_daemons(cluster: Cluster, namespace: str, daemon: str) -> list[Object]:
+def ready_daemons(cluster: ConnectedCluster, namespace: str, daemon: str) -> list[Object]:
     """Returns the ready pods of a daemon, without the canaries with which Rook finds nodes for new monitors."""
     pods = [
         pod
@@ -143,7 +143,7 @@ def ready_daemons(cluster: Cluster, namespace: str, daemon: str) -> list[Object]
     ]
 
 
-def _are_apart(cluster: Cluster, ceph: Object, daemon: str) -> bool:
+def _are_apart(cluster: ConnectedCluster, ceph: Object, daemon: str) -> bool:
     """Whether all daemons of a kind are ready, each on its own node."""
     pods = ready_daemons(cluster, ceph["metadata"]["namespace"], daemon)
     nodes = [pod["spec"].get("nodeName") for pod in pods]
@@ -154,7 +154,7 @@ def _are_apart(cluster: Cluster, ceph: Object, daemon: str) -> bool:
     return len(nodes) == (value_at(ceph, f"spec.{daemon}.count") or default_count)
 
 
-def _eligible_nodes(cluster: Cluster, ceph: Object, daemon: str) -> int:
+def _eligible_nodes(cluster: ConnectedCluster, ceph: Object, daemon: str) -> int:
     """Returns the number of nodes that can run the daemon; 0 if that also depends on other pods, zones or volumes."""
     own = value_at(ceph, f"spec.placement.{daemon}") or {}
     shared = value_at(ceph, "spec.placement.all") or {}
@@ -175,7 +175,7 @@ def _eligible_nodes(cluster: Cluster, ceph: Object, daemon: str) -> int:
     return sum(is_eligible(node) for node in cluster.snapshot.current("v1", "Node"))
 
 
-def _failure_domains(cluster: Cluster, namespace: str, pool: Object) -> int:
+def _failure_domains(cluster: ConnectedCluster, namespace: str, pool: Object) -> int:
     """Returns the number of hosts, zones or racks with OSDs for a pool; 0 if it uses only some of the OSDs."""
     replicated = pool.get("replicated") or {}
     is_layered = (

@@ -28,7 +28,7 @@ from pytest_k8sha.systems.submariner import GROUP
 from pytest_k8sha.systems.submariner.lint_rules import cluster_mistakes
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Judge, Object
+    from pytest_k8sha.extension import ConnectedCluster, Judge, Object
 
 GATEWAYS = [f"kind:gateways.{GROUP}"]
 _ALL_GATEWAYS = ObjectRef.for_name("gateways of Submariner")
@@ -44,7 +44,7 @@ def _last_report(gateway: Object) -> float:
     return float(updated) if updated.isdecimal() else math.inf
 
 
-def _stale(cluster: Cluster, gateways: list[Object]) -> set[str]:
+def _stale(cluster: ConnectedCluster, gateways: list[Object]) -> set[str]:
     """Returns the gateways that have stopped reporting; only an active gateway deletes their objects. A timestamp must
     also stay the same, because the clocks may differ and the list may be from earlier in the run."""
     old = {
@@ -91,7 +91,7 @@ def _with_status(gateways: list[Object], status: str, stale: set[str]) -> list[O
         )
     ],
 )
-def check_gateways(cluster: Cluster, judge: Judge) -> None:
+def check_gateways(cluster: ConnectedCluster, judge: Judge) -> None:
     """The check fails when there is not exactly one active gateway, there is no passive one, or one
     reports a failure or has stopped reporting. A gateway has stopped reporting if its timestamp is
     more than 20 s old and does not change in another 20 s.
@@ -134,7 +134,7 @@ def check_gateways(cluster: Cluster, judge: Judge) -> None:
         )
     ],
 )
-def check_connections(cluster: Cluster, judge: Judge) -> None:
+def check_connections(cluster: ConnectedCluster, judge: Judge) -> None:
     """The check is inconclusive for a tunnel without health checks, which Submariner reports as
     connected even if it carries no packet. The health check runs between the gateway nodes, so it
     does not show that pods on other nodes reach the tunnel.

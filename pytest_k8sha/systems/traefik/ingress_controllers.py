@@ -20,13 +20,13 @@ from pytest_k8sha.extension import (
 from pytest_k8sha.models.routes.ingress_classes import RULE, Controllers, controller_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Object
+    from pytest_k8sha.extension import ConnectedCluster, Object
 
 TRAEFIK = "traefik.io/ingress-controller"
 MIDDLEWARES = "traefik.ingress.kubernetes.io/router.middlewares"
 
 
-def _read_settings(cluster: Cluster, controllers: Controllers) -> Controllers:
+def _read_settings(cluster: ConnectedCluster, controllers: Controllers) -> Controllers:
     middlewares = []
     if TRAEFIK in controllers.names:
         # Then only the Ingresses of Traefik are inconclusive.

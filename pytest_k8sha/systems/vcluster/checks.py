@@ -21,14 +21,14 @@ from pytest_k8sha.systems.vcluster.host_network import MANAGED_BY, Gap, HostNetw
 from pytest_k8sha.systems.vcluster.values import host_access, switched_on
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Judge, Object
+    from pytest_k8sha.extension import ConnectedCluster, Judge, Object
 
 CONFIG_SECRET = "vc-config-{}"  # noqa: S105 - the name of a Secret
 _ENFORCING = {"baseline", "restricted"}
 _STARTUP = timedelta(minutes=5)
 
 
-def _vclusters(cluster: Cluster) -> list[tuple[str, str]]:
+def _vclusters(cluster: ConnectedCluster) -> list[tuple[str, str]]:
     """Returns the namespace and name of each vcluster, from the list of Services that other checks read too."""
     vclusters = [
         (service["metadata"]["namespace"], name_of(service))
@@ -55,7 +55,7 @@ def _report(judge: Judge, subject: ObjectRef, gaps: list[Gap]) -> None:
 
 
 def _network_gaps(
-    judge: Judge, cluster: Cluster, namespace: Object, name: str, *, blocked: bool
+    judge: Judge, cluster: ConnectedCluster, namespace: Object, name: str, *, blocked: bool
 ) -> list[Gap]:
     """Returns the needed connections that the host's NetworkPolicies block if ``blocked``, or else those that they
     leave open.
@@ -90,7 +90,7 @@ def _network_gaps(
     ],
     reads=["secrets"],
 )
-def check_confinement(judge: Judge, cluster: Cluster) -> None:
+def check_confinement(judge: Judge, cluster: ConnectedCluster) -> None:
     """The check fails if a vcluster has no Pod Security level, no quota, or no NetworkPolicy that
     isolates its pods. It also fails if its values let the guest create PersistentVolumes,
     StorageClasses, PriorityClasses or NetworkPolicies on the host, change its nodes, or resolve its
@@ -131,7 +131,7 @@ def check_confinement(judge: Judge, cluster: Cluster) -> None:
 
 
 def _open_gaps(
-    judge: Judge, cluster: Cluster, namespace: str, name: str, values: tree.Node
+    judge: Judge, cluster: ConnectedCluster, namespace: str, name: str, values: tree.Node
 ) -> Iterator[Gap]:
     """Yields the ways in which a vcluster is not confined: Pod Security, quota, its values, and the network."""
     host_namespace = cluster.resource("v1", "Namespace").get(namespace)
@@ -185,7 +185,7 @@ def _open_gaps(
         Cause("vcluster-blocked", code="guest-dns-blocked"),
     ],
 )
-def check_control_plane(judge: Judge, cluster: Cluster) -> None:
+def check_control_plane(judge: Judge, cluster: ConnectedCluster) -> None:
     """The check fails for a vcluster if:
 
     - its control plane has one replica;

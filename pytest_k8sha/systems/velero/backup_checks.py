@@ -33,7 +33,7 @@ from pytest_k8sha.systems.velero.schedules import inactive_reason, omissions_of,
 from pytest_k8sha.systems.velero.template import LEFT_OUT, includes
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Judge
+    from pytest_k8sha.extension import ConnectedCluster, Judge
     from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan
 
 MAX_STATUS_AGE = HOUR
@@ -63,7 +63,7 @@ SCHEDULE = "velero.io/schedule-name"
     ],
 )
 def check_complete(
-    cluster: Cluster, velero_backup: Stored, velero_plan: VeleroPlan, judge: Judge
+    cluster: ConnectedCluster, velero_backup: Stored, velero_plan: VeleroPlan, judge: Judge
 ) -> None:
     """The phase `Completed` is not enough. The archive is read object by object, with the same rules
     for paths and links as a manifest backup, and compared with the cluster. An object that changed
@@ -76,7 +76,7 @@ def check_complete(
     complete(judge, cluster, velero_backup, velero_plan)
 
 
-def complete(judge: Judge, cluster: Cluster, stored: Stored, plan: VeleroPlan) -> None:
+def complete(judge: Judge, cluster: ConnectedCluster, stored: Stored, plan: VeleroPlan) -> None:
     """Checks that each object of the namespaces is in the backup, unchanged, except for the kinds that the plan
     excludes. An object modified after the backup started only has to be present; one created after that is ignored."""
     for problem in stored.problems:
@@ -153,7 +153,7 @@ def complete(judge: Judge, cluster: Cluster, stored: Stored, plan: VeleroPlan) -
     tags=["backup"],
 )
 def check_status(
-    cluster: Cluster, velero_backup: Stored, velero_plan: VeleroPlan, judge: Judge
+    cluster: ConnectedCluster, velero_backup: Stored, velero_plan: VeleroPlan, judge: Judge
 ) -> None:
     """The check reads the backup's phase, errors and expiration, and its age by Velero's clock, whose
     skew is measured. Velero must have validated the storage location within the last hour, or three
@@ -163,7 +163,7 @@ def check_status(
     sound(judge, cluster, velero_backup, velero_plan)
 
 
-def sound(judge: Judge, cluster: Cluster, stored: Stored, plan: VeleroPlan) -> None:
+def sound(judge: Judge, cluster: ConnectedCluster, stored: Stored, plan: VeleroPlan) -> None:
     """Checks that the backup completed without errors, is recent and not expired, and that its storage location is
     available. Does not check its content or other locations."""
     status = stored.status
@@ -230,7 +230,7 @@ def sound(judge: Judge, cluster: Cluster, stored: Stored, plan: VeleroPlan) -> N
     )
 
 
-def clock(judge: Judge, cluster: Cluster, plan: VeleroPlan) -> Interval | None:
+def clock(judge: Judge, cluster: ConnectedCluster, plan: VeleroPlan) -> Interval | None:
     """Returns the current time on Velero's clock, which dates its backups, in seconds since the epoch. This is the API
     server's time plus the clock skew in Velero's last status update of a storage location. Returns None, with an
     inconclusive finding, if there is no such update or the skew exceeds the maximum backup age."""
@@ -324,14 +324,14 @@ def available(judge: Judge, location: Mapping[str, Any], now: Interval) -> None:
         )
     ],
 )
-def check_schedules(cluster: Cluster, velero_plan: VeleroPlan, judge: Judge) -> None:
+def check_schedules(cluster: ConnectedCluster, velero_plan: VeleroPlan, judge: Judge) -> None:
     """A schedule must not exclude anything that must be restored: directly, through its resource
     policy, or through the global volume policy of the Velero server.
     """
     scheduled(judge, cluster, velero_plan)
 
 
-def scheduled(judge: Judge, cluster: Cluster, plan: VeleroPlan) -> None:
+def scheduled(judge: Judge, cluster: ConnectedCluster, plan: VeleroPlan) -> None:
     """Checks that an active Schedule fully backs up each namespace of the plan, and that its newest completed backup is
     recent and is retained for as long as the plan requires."""
     schedules = with_default_spec(cluster.resource(API, "Schedule").list(plan.namespace))
@@ -440,7 +440,7 @@ def _judge_retention(
 
 
 def _judge_ages(
-    judge: Judge, cluster: Cluster, plan: VeleroPlan, last_starts: Mapping[str, float]
+    judge: Judge, cluster: ConnectedCluster, plan: VeleroPlan, last_starts: Mapping[str, float]
 ) -> None:
     """Judges the age of the newest backup of each namespace."""
     now = clock(judge, cluster, plan)
@@ -456,7 +456,7 @@ def _judge_ages(
         check_age(judge, title, begun, now, plan.max_age, remedy, name=subject, about=about)
 
 
-def _local_backups(cluster: Cluster, plan: VeleroPlan) -> list[dict[str, Any]]:
+def _local_backups(cluster: ConnectedCluster, plan: VeleroPlan) -> list[dict[str, Any]]:
     """Returns the completed backups of this cluster. Velero also lists the backups of other clusters from read-only
     storage locations, and their schedules may have the same names."""
     locations = cluster.resource(API, "BackupStorageLocation").list(plan.namespace)

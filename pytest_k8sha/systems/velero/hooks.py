@@ -27,7 +27,7 @@ from pytest_k8sha.extension import (
 from pytest_k8sha.systems.velero.template import includes
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Judge
+    from pytest_k8sha.extension import ConnectedCluster, Judge
     from pytest_k8sha.systems.velero.archive import Stored
 
 COMMAND = "hook.backup.velero.io/command"
@@ -139,7 +139,7 @@ def _judge_counts(
 
 def judge_restore_hooks(
     judge: Judge,
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     pods: Iterable[Mapping[str, Any]],
     status: Mapping[str, Any],
     doubt: str = "",

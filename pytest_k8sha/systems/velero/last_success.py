@@ -25,7 +25,7 @@ from pytest_k8sha.systems.velero.schedules import template_of
 from pytest_k8sha.systems.velero.template import includes
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Judge, Object
+    from pytest_k8sha.extension import ConnectedCluster, Judge, Object
 
 OVERDUE = "velero-schedule-overdue"
 
@@ -50,7 +50,7 @@ OVERDUE = "velero-schedule-overdue"
     on_copy="configuration",
     needs_cluster="the status of Backups",
 )
-def check_last_success(cluster: Cluster, judge: Judge) -> None:
+def check_last_success(cluster: ConnectedCluster, judge: Judge) -> None:
     """The check needs no restore plan. A Schedule fails if its last `Completed` Backup is older
     than its longest interval plus half of that interval (at least 1 h, at most 12 h): 36 h for a
     daily one. The age counts from the start of the Backup. One that is `PartiallyFailed`, has

@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 
     from pytest_k8sha.core.clock import Deadline
     from pytest_k8sha.experiments.backups.namespaces.content import NamespaceContent
-    from pytest_k8sha.extension import Cluster, Object
+    from pytest_k8sha.extension import ConnectedCluster, Object
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 
@@ -61,10 +61,10 @@ class VeleroBackup(SavedNamespace):
         self._is_kept = False
 
     @classmethod
-    def is_installed(cls, cluster: Cluster) -> bool:
+    def is_installed(cls, cluster: ConnectedCluster) -> bool:
         return any(kind.group == GROUP for kind in cluster.kinds)
 
-    def save(self, cluster: Cluster, cleanup: ExitStack, deadline: Deadline) -> None:
+    def save(self, cluster: ConnectedCluster, cleanup: ExitStack, deadline: Deadline) -> None:
         content = self.content
         objects = _current_objects(cluster)
         self._location = readiness.source_location(objects)
@@ -155,7 +155,7 @@ class VeleroBackup(SavedNamespace):
 
     def restore(
         self,
-        cluster: Cluster,
+        cluster: ConnectedCluster,
         namespace: str,
         cleanup: ExitStack,
         deadline: Deadline,
@@ -208,7 +208,7 @@ class VeleroBackup(SavedNamespace):
         )
         return fields | cleanup.enter_context(modifiers)
 
-    def _sync(self, cluster: Cluster, location: Object, cleanup: ExitStack) -> None:
+    def _sync(self, cluster: ConnectedCluster, location: Object, cleanup: ExitStack) -> None:
         """Creates the objects that describe the backup in another cluster. Velero does the same, but only once a
         minute. The restore reads the manifests and the files from the store."""
         namespace = location["metadata"]["namespace"]
@@ -262,7 +262,7 @@ class VeleroBackup(SavedNamespace):
                 )
 
 
-def _current_objects(cluster: Cluster) -> ClusterObjects:
+def _current_objects(cluster: ConnectedCluster) -> ClusterObjects:
     cluster.snapshot.forget()
     return ClusterObjects(cluster)
 

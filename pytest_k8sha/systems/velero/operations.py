@@ -25,7 +25,7 @@ from pytest_k8sha.systems.velero.installation import GROUP
 
 if TYPE_CHECKING:
     from pytest_k8sha.core import clock
-    from pytest_k8sha.extension import Cluster, Object
+    from pytest_k8sha.extension import ConnectedCluster, Object
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 
@@ -42,7 +42,7 @@ _COPY_ENDED = frozenset({"Completed", "Failed", "Canceled"})
 class Operation:
     """One Backup or Restore, as ``kind`` says, in Velero's ``namespace``."""
 
-    def __init__(self, cluster: Cluster, namespace: str, kind: str, name: str) -> None:
+    def __init__(self, cluster: ConnectedCluster, namespace: str, kind: str, name: str) -> None:
         self.cluster = cluster
         self.namespace = namespace
         self.kind = kind
@@ -165,7 +165,7 @@ class Operation:
 
 
 @contextmanager
-def journalled_restore(cluster: Cluster, namespace: str, name: str) -> Iterator[None]:
+def journalled_restore(cluster: ConnectedCluster, namespace: str, name: str) -> Iterator[None]:
     """Ends and deletes the Restore that the block creates, also after SIGKILL.
 
     That must come before the deletion of its target namespace. Otherwise Velero may create the namespace again,
@@ -182,13 +182,13 @@ def journalled_restore(cluster: Cluster, namespace: str, name: str) -> Iterator[
             undo.end(cluster, entry)
 
 
-def delete_restore(cluster: Cluster, way: Mapping[str, Any]) -> None:
+def delete_restore(cluster: ConnectedCluster, way: Mapping[str, Any]) -> None:
     """Ends and deletes a Restore, with its log in the store. Idempotent; see `UndoHandler`."""
     if cluster.client.discovery.by_plural(GROUP, "restores"):
         Operation(cluster, way["namespace"], "Restore", way["name"]).delete()
 
 
-def delete_backup(cluster: Cluster, way: Mapping[str, Any]) -> None:
+def delete_backup(cluster: ConnectedCluster, way: Mapping[str, Any]) -> None:
     """Has Velero delete a Backup with its data in the store. Idempotent; see `UndoHandler`."""
     if not cluster.client.discovery.by_plural(GROUP, "backups"):
         return
@@ -220,7 +220,7 @@ def _request_deletion(backup: Operation) -> None:
     eventually(is_deleted, what=f"{backup} is deleted", timeout=_DELETION_TIMEOUT, growth=1.1)
 
 
-def delete_repository(cluster: Cluster, namespace: str, volume_namespace: str) -> None:
+def delete_repository(cluster: ConnectedCluster, namespace: str, volume_namespace: str) -> None:
     """Deletes the BackupRepository of a temporary namespace, for which Velero would run maintenance Jobs forever."""
     repositories = cluster.resource(API, "BackupRepository")
     for repository in repositories.list(namespace):

@@ -18,7 +18,7 @@ from pytest_k8sha.core.yaml_io.models import load_text as typed_text
 from pytest_k8sha.extension import FileProblems, Inconclusive, K8shaError, labels_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster
+    from pytest_k8sha.extension import ConnectedCluster
 
 Words = Annotated[str, Field(pattern="^(in|ex)cluded(Cluster|Namespace)ScopedResources$")]
 """The filter fields that a policy and a backup template have in common."""
@@ -130,7 +130,7 @@ class MissingPolicy(K8shaError):
         self.name = name
 
 
-def effective(cluster: Cluster, namespace: str, own_name: str, global_name: str) -> Policy:
+def effective(cluster: ConnectedCluster, namespace: str, own_name: str, global_name: str) -> Policy:
     """Returns the policy of a backup, from its own ConfigMap and the server's global one. Either name may be empty.
 
     Raises `MissingPolicy`, `Inconclusive` for an unsupported policy, and `RequestError` if one cannot be read.
@@ -141,7 +141,7 @@ def effective(cluster: Cluster, namespace: str, own_name: str, global_name: str)
     return own.model_copy(update={"volumes": [*own.volumes, *global_rules]})
 
 
-def _read(cluster: Cluster, namespace: str, name: str) -> Policy:
+def _read(cluster: ConnectedCluster, namespace: str, name: str) -> Policy:
     if not name:
         return Policy(version="v1")
 

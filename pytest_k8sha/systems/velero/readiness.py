@@ -11,7 +11,7 @@ from pytest_k8sha.systems.velero.volume_methods import file_backup_limit
 
 if TYPE_CHECKING:
     from pytest_k8sha.experiments.backups.namespaces.content import NamespaceContent
-    from pytest_k8sha.extension import Cluster, Object
+    from pytest_k8sha.extension import ConnectedCluster, Object
     from pytest_k8sha.models.backups.objects import ClusterObjects
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
@@ -92,7 +92,7 @@ def working_velero(
     )
 
 
-def skipped_claim(cluster: Cluster, content: NamespaceContent, name: str) -> BackupFailed:
+def skipped_claim(cluster: ConnectedCluster, content: NamespaceContent, name: str) -> BackupFailed:
     """Returns the error for a claim whose data is missing from a Completed backup."""
     spec = content.bound_claims[name]["spec"]
     volume = cluster.resource("v1", "PersistentVolume").get(spec["volumeName"])

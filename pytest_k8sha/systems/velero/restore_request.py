@@ -24,7 +24,7 @@ from pytest_k8sha.systems.velero.operations import journalled_restore
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Resource
-    from pytest_k8sha.extension import Cluster, Object
+    from pytest_k8sha.extension import ConnectedCluster, Object
     from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan
 
 _TIMES = ("startTimestamp", "completionTimestamp")
@@ -33,7 +33,7 @@ _SYNC_TIMEOUT = 150.0
 """Seconds for Velero to sync a backup from the store. By default it syncs every minute."""
 
 
-def await_backup(cluster: Cluster, stored: Stored, plan: VeleroPlan) -> None:
+def await_backup(cluster: ConnectedCluster, stored: Stored, plan: VeleroPlan) -> None:
     """Waits until Velero in another cluster has synced the backup from the store. Raises `NotEvaluated` if the impact
     ceiling is below *disrupt* or Velero is missing, and `Inconclusive` if the backup does not appear."""
     if cluster.ceiling < Impact.DISRUPT:
@@ -60,7 +60,7 @@ def await_backup(cluster: Cluster, stored: Stored, plan: VeleroPlan) -> None:
 
 @contextmanager
 def restored(
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     stored: Stored,
     plan: VeleroPlan,
     spec: Mapping[str, Any],
@@ -85,7 +85,7 @@ def restored(
 
 @contextmanager
 def resource_modifiers(
-    cluster: Cluster, namespace: str, name: str, rules: Sequence[Object]
+    cluster: ConnectedCluster, namespace: str, name: str, rules: Sequence[Object]
 ) -> Iterator[Object]:
     """Stores ``rules`` in a ConfigMap for the block, and yields the field of a Restore that refers to it."""
     if not rules:

@@ -15,7 +15,7 @@ from pytest_k8sha.systems.velero.expected import without_velero_containers
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.object_keys import Key
-    from pytest_k8sha.extension import Cluster, Object
+    from pytest_k8sha.extension import ConnectedCluster, Object
 
 VOLUMES, CLAIMS = "persistentvolumes", "persistentvolumeclaims"
 """Velero's resource names for volumes and claims."""
@@ -40,7 +40,7 @@ def filters(resources: Collection[str], excluded: Collection[str]) -> Object:
 
 
 def idle_rules(
-    cluster: Cluster, objects: Mapping[Key, Object], left_out: Collection[Key]
+    cluster: ConnectedCluster, objects: Mapping[Key, Object], left_out: Collection[Key]
 ) -> list[Object]:
     """Returns resource modifier rules that keep a pod from repeating the work of an owner that is not restored, such
     as a Job. Its containers are replaced by one that only waits.

@@ -32,12 +32,15 @@ from pytest_k8sha.systems.velero.template import (
 )
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster
+    from pytest_k8sha.extension import ConnectedCluster
     from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan
 
 
 def resume(
-    cluster: Cluster, schedules: Iterable[Mapping[str, Any]], plan: VeleroPlan, namespace: str
+    cluster: ConnectedCluster,
+    schedules: Iterable[Mapping[str, Any]],
+    plan: VeleroPlan,
+    namespace: str,
 ) -> Fix | None:
     """Returns a fix if exactly one paused Schedule includes the namespace, and it would back up all of it.
 
@@ -76,7 +79,10 @@ def resume(
 
 
 def omissions_of(
-    judge: Judge, cluster: Cluster, schedules: Iterable[Mapping[str, Any]], plan: VeleroPlan
+    judge: Judge,
+    cluster: ConnectedCluster,
+    schedules: Iterable[Mapping[str, Any]],
+    plan: VeleroPlan,
 ) -> dict[tuple[str, str], str]:
     """Returns what each schedule omits from each namespace, keyed by both names: an existing object that the plan
     requires, or its volume data. Events, objects that a controller recreates, and finished jobs may be omitted."""
@@ -126,7 +132,7 @@ def _unmatched_namespaces(
 
 
 def _omitted_objects(
-    judge: Judge, cluster: Cluster, choices: Mapping[str, Choice], plan: VeleroPlan
+    judge: Judge, cluster: ConnectedCluster, choices: Mapping[str, Choice], plan: VeleroPlan
 ) -> Iterator[tuple[tuple[str, str], str]]:
     """Yields the names of a schedule and a namespace, with each object or volume that it leaves out there."""
     live, unlisted = backups.inventory(cluster)

@@ -25,7 +25,7 @@ from pytest_k8sha.systems.velero.template import (
 )
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Judge, Object
+    from pytest_k8sha.extension import ConnectedCluster, Judge, Object
 
 NAMESPACES = "spec.template.includedNamespaces"
 SELECTS_NOTHING = "velero-schedule-selects-nothing"
@@ -87,7 +87,7 @@ def describe_missing(missing: list[str]) -> str:
     on_copy="configuration",
     needs_cluster="all namespaces and their objects",
 )
-def check_scope(cluster: Cluster, judge: Judge) -> None:
+def check_scope(cluster: ConnectedCluster, judge: Judge) -> None:
     """The check needs no restore plan. A Schedule fails if it includes no existing namespace, or
     if its label selectors match no workload, pod, Service or claim there. One that is limited to
     other kinds, such as Secrets, is skipped if it has a selector, and so is a paused one.

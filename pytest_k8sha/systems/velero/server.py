@@ -29,7 +29,7 @@ from pytest_k8sha.systems.velero.archive import API
 if TYPE_CHECKING:
     from pytest_k8sha.core.safety.journal import Journal
     from pytest_k8sha.experiments.backups.plan import ObjectStorePlan
-    from pytest_k8sha.extension import Cluster
+    from pytest_k8sha.extension import ConnectedCluster
 
 SERVER, PLUGIN = "velero", "velero-plugin-for-aws"
 """The binaries. Both are in Velero's images, and the server is also in its releases."""
@@ -86,7 +86,7 @@ class Server:
 
     def __init__(
         self,
-        cluster: Cluster,
+        cluster: ConnectedCluster,
         folder: Path,
         namespace: str,
         command: Sequence[str | Path],
@@ -206,7 +206,7 @@ def spec_of(store: ObjectStorePlan, *, read_only: bool = False) -> dict[str, Any
 
 @contextmanager
 def running(
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     folder: Path,
     *,
     namespace: str = "velero",
@@ -265,7 +265,7 @@ def makers_of(program: Path) -> list[str]:
     return [maker for maker in MAKERS if maker in controllers]
 
 
-def _install(cluster: Cluster, program: Path, folder: Path, namespace: str) -> None:
+def _install(cluster: ConnectedCluster, program: Path, folder: Path, namespace: str) -> None:
     """Creates the CRDs, the namespace, and a Deployment without pods, from which a restore reads the helper image."""
     done = processes.run([program, "install", "--crds-only", "--dry-run", "-o", "yaml"], timeout=60)
     file = folder / "definitions.yaml"

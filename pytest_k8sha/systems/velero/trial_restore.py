@@ -49,7 +49,7 @@ from pytest_k8sha.systems.velero.restore_scope import CLAIMS, VOLUMES
 if TYPE_CHECKING:
     from pytest_k8sha.core.safety.journal import Journal
     from pytest_k8sha.experiments.backups.plan import Plan
-    from pytest_k8sha.extension import Cluster, Object
+    from pytest_k8sha.extension import ConnectedCluster, Object
     from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan
 
 _ALLOW_HINT = "`allow` under `velero` in the restore plan adds rules to it"
@@ -78,7 +78,7 @@ _ISOLATION_DOUBT = f"{POSSIBLE_CAUSE}; {_ALLOW_HINT}"
     trial=FaultTrial("restore"),
 )
 def check_restore(
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     velero_backup: Stored,
     velero_plan: VeleroPlan,
     restore_plan: Plan,
@@ -118,7 +118,11 @@ def check_restore(
 
 
 def restores(
-    judge: Judge, cluster: Cluster, stored: Stored, plan: VeleroPlan, source: Cluster | None = None
+    judge: Judge,
+    cluster: ConnectedCluster,
+    stored: Stored,
+    plan: VeleroPlan,
+    source: ConnectedCluster | None = None,
 ) -> Interval:
     """Restores into scratch namespaces with the cluster's own Velero, and returns the duration in seconds.
 
@@ -285,8 +289,8 @@ def _outcome_subjects(
     trial=FaultTrial("restore"),
 )
 def check_restore_elsewhere(
-    other_cluster: Cluster,
-    cluster: Cluster,
+    other_cluster: ConnectedCluster,
+    cluster: ConnectedCluster,
     velero_backup: Stored,
     velero_plan: VeleroPlan,
     restore_plan: Plan,
@@ -317,7 +321,7 @@ def check_restore_elsewhere(
 
 def moves(
     judge: Judge,
-    target: Cluster,
+    target: ConnectedCluster,
     stored: Stored,
     plan: VeleroPlan,
     folder: Path,

@@ -23,7 +23,7 @@ from pytest_k8sha.systems.velero import expected
 from pytest_k8sha.systems.velero.volume_methods import file_backup_limit
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster, Judge
+    from pytest_k8sha.extension import ConnectedCluster, Judge
     from pytest_k8sha.systems.velero.archive import Stored
     from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan
 
@@ -125,8 +125,8 @@ def on_disks(stored: Stored) -> list[Key]:
 
 def judge_restored_files(
     judge: Judge,
-    source: Cluster,
-    cluster: Cluster,
+    source: ConnectedCluster,
+    cluster: ConnectedCluster,
     stored: Stored,
     plan: VeleroPlan,
     mapping: Mapping[str, str],
@@ -209,7 +209,7 @@ def compared(
     return Verdict.INCONCLUSIVE, f"{reason}; {doubt}"
 
 
-def _tree(cluster: Cluster, key: Key, plan: VeleroPlan) -> file_digests.Tree:
+def _tree(cluster: ConnectedCluster, key: Key, plan: VeleroPlan) -> file_digests.Tree:
     """Returns the digests of a claim's files, which a helper pod reads."""
     with helper_pod.reading(cluster, key.namespace, {PLACE: key.name}, plan.image) as pod:
         return file_digests.read(pod, PLACE, plan.takes)

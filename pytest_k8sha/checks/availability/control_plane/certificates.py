@@ -15,7 +15,7 @@ from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.experiments.probes.cluster_health import control_plane
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.kube.transport.tls_handshake import Certificate, HandshakeResult
     from pytest_k8sha.core.verdicts.judge import Judge
 
@@ -26,7 +26,7 @@ HANDSHAKE_TIMEOUT = 10.0
 unreachable, so they get only the default timeout of `tls_handshake.ask`."""
 
 
-def served(cluster: Cluster) -> list[Listener]:
+def served(cluster: ConnectedCluster) -> list[Listener]:
     """Returns the TLS servers of a cluster: those that the provider knows (or else the listed API servers), and the
     kubelets of real nodes."""
     listeners = list(cluster.provider.listeners(cluster.state))
@@ -42,7 +42,7 @@ def served(cluster: Cluster) -> list[Listener]:
     return listeners
 
 
-def _kubelets(cluster: Cluster) -> list[Listener]:
+def _kubelets(cluster: ConnectedCluster) -> list[Listener]:
     """Returns the kubelet of each node that reports an internal address and a port."""
     kubelets = []
     for node in cluster.snapshot.current("v1", "Node"):
@@ -108,7 +108,7 @@ def validity_code(shown: Certificate, moment: datetime) -> str:
     ],
     reads=["leases.coordination.k8s.io"],
 )
-def check_certificates(cluster: Cluster, judge: Judge, goals: Mapping[str, float]) -> None:
+def check_certificates(cluster: ConnectedCluster, judge: Judge, goals: Mapping[str, float]) -> None:
     """The check reads the certificate of every known API server, etcd member (client and peer port),
     scheduler, controller manager and kubelet, by a TLS handshake. The earliest `notAfter` counts. A
     kubelet that this machine cannot reach is skipped. Any other address that presents no

@@ -36,7 +36,7 @@ from pytest_k8sha.models.workloads import partial_inventory
 from pytest_k8sha.models.workloads.model import subject
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.verdicts.judge import Judge
 
 AT_ONCE = 8
@@ -151,7 +151,7 @@ class CertificateSources:
 
 
 TLS_HOST_FINDERS: ExtensionPoint[
-    Callable[[Cluster, Sequence[str]], Iterable[TlsHost | Finding]]
+    Callable[[ConnectedCluster, Sequence[str]], Iterable[TlsHost | Finding]]
 ] = ExtensionPoint("IngressSystem.tls_hosts", Callable)
 """Each returns the TLS hosts of a route API in the selected namespaces, and a result for each unchecked one."""
 
@@ -200,7 +200,7 @@ def of(ingress: Object, controller: str = "") -> Iterator[TlsHost]:
     needs_cluster="certificates",
 )
 def check_hosts(
-    cluster: Cluster, namespaces: list[str], judge: Judge, goals: Mapping[str, float]
+    cluster: ConnectedCluster, namespaces: list[str], judge: Judge, goals: Mapping[str, float]
 ) -> None:
     """The check covers every host in `spec.tls` of an Ingress. The certificate must match the host,
     and must remain valid for the duration of the goal `certificate`. For a Gateway, it checks the
@@ -223,7 +223,7 @@ def check_hosts(
 
 
 def judge_hosts(
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     ingresses: Iterable[Object],
     left: float,
     gateways: Iterable[TlsHost | Finding] | None = None,
@@ -271,7 +271,7 @@ def judge_hosts(
 
 
 def _presented_certificates(
-    cluster: Cluster, tls_hosts: Sequence[TlsHost]
+    cluster: ConnectedCluster, tls_hosts: Sequence[TlsHost]
 ) -> dict[tuple[str, str], Certificate]:
     """Returns the certificate that each address presents for each host. An address that fails the first handshake is
     not retried."""
@@ -299,7 +299,7 @@ def _presented_certificates(
     return {endpoint: certificate for endpoint, certificate in certificates.items() if certificate}
 
 
-def _secret_certificate(cluster: Cluster, namespace: str, name: str) -> Certificate | str:
+def _secret_certificate(cluster: ConnectedCluster, namespace: str, name: str) -> Certificate | str:
     """Returns the certificate in a Secret, or why it has none. Raises `Inconclusive` if that is unknown."""
     from cryptography import x509
 
@@ -328,7 +328,7 @@ def _secret_certificate(cluster: Cluster, namespace: str, name: str) -> Certific
     return Certificate.of(chain[0])  # the leaf certificate comes first
 
 
-def _managed_certificates(cluster: Cluster) -> tuple[dict[tuple[str, str], Object], str]:
+def _managed_certificates(cluster: ConnectedCluster) -> tuple[dict[tuple[str, str], Object], str]:
     """Returns the resources of the installed issuers by Secret, and the reason if some could not be listed."""
     resources = {}
     unread = ""

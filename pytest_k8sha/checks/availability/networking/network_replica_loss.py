@@ -28,7 +28,7 @@ from pytest_k8sha.models.routes.network_components import (
 )
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.probes.traffic_thresholds import Thresholds
@@ -58,7 +58,7 @@ CODES = {
     causes=[Cause("network-replica-loss")],
 )
 def check_replica_loss(
-    cluster: Cluster, namespace: str, thresholds: Thresholds, judge: Judge
+    cluster: ConnectedCluster, namespace: str, thresholds: Thresholds, judge: Judge
 ) -> None:
     """The check stops the leader of Cilium's operator, or up to three replicas of Typha one after the
     other. It measures these steps before the fault, as the positive control, and again while the
@@ -83,7 +83,7 @@ def check_replica_loss(
     lose_replicas(cluster, judge, namespace, thresholds["network"].within)
 
 
-def lose_replicas(cluster: Cluster, judge: Judge, namespace: str, limit: float) -> None:
+def lose_replicas(cluster: ConnectedCluster, judge: Judge, namespace: str, limit: float) -> None:
     """Tests each component. Each change must happen within ``limit`` seconds. The probe pods are created in
     the run's ``namespace``."""
     for replicas in _installed_components(cluster, NETWORK_COMPONENTS):
@@ -107,7 +107,7 @@ def lose_replicas(cluster: Cluster, judge: Judge, namespace: str, limit: float) 
 
 
 def _installed_components(
-    cluster: Cluster, components: Iterable[NetworkComponent]
+    cluster: ConnectedCluster, components: Iterable[NetworkComponent]
 ) -> list[Replicas]:
     """Returns the replicas of each component that the cluster runs. Raises `NotEvaluated` if it runs none."""
     candidates = served(cluster, components)
@@ -128,7 +128,7 @@ def _require_ready(replicas: Replicas) -> None:
 
 @contextmanager
 def _network_changes(
-    cluster: Cluster, judge: Judge, namespace: str
+    cluster: ConnectedCluster, judge: Judge, namespace: str
 ) -> Iterator[changes.NetworkChanges]:
     """Starts a client pod, and yields the changes to pods and policies that are measured from it."""
     nodes = probe_pods.usable_node_names(cluster)
@@ -186,7 +186,9 @@ def _subject(replicas: Replicas, aspect: str = "") -> Subject:
     )
 
 
-def _replicas_to_stop(cluster: Cluster, judge: Judge, replicas: Replicas) -> Sequence[Object]:
+def _replicas_to_stop(
+    cluster: ConnectedCluster, judge: Judge, replicas: Replicas
+) -> Sequence[Object]:
     """Returns the leader. Without one, each agent depends on any one of the replicas, so they are stopped in turn."""
     find_leader = replicas.component.leader
     if find_leader is None:
@@ -203,7 +205,12 @@ def _replicas_to_stop(cluster: Cluster, judge: Judge, replicas: Replicas) -> Seq
 
 
 def _judge_takeover(
-    cluster: Cluster, judge: Judge, replicas: Replicas, victim: Object, start: float, limit: float
+    cluster: ConnectedCluster,
+    judge: Judge,
+    replicas: Replicas,
+    victim: Object,
+    start: float,
+    limit: float,
 ) -> bool:
     """Returns whether another replica became the leader in time, if the component has one."""
     find_leader = replicas.component.leader
@@ -288,7 +295,7 @@ def judge_steps(
         )
     ],
 )
-def check_relay_loss(cluster: Cluster, thresholds: Thresholds, judge: Judge) -> None:
+def check_relay_loss(cluster: ConnectedCluster, thresholds: Thresholds, judge: Judge) -> None:
     """The check stops one replica of Hubble Relay. The others must stay connected to every node that
     has a ready agent, and the restarted one must connect to all of them again. The check runs
     `hubble list nodes` in the pod of an agent, so it is inconclusive if the relay serves TLS.
@@ -296,7 +303,7 @@ def check_relay_loss(cluster: Cluster, thresholds: Thresholds, judge: Judge) -> 
     lose_relays(cluster, judge, thresholds["network"].within)
 
 
-def lose_relays(cluster: Cluster, judge: Judge, limit: float) -> None:
+def lose_relays(cluster: ConnectedCluster, judge: Judge, limit: float) -> None:
     """Stops one replica of each relay and starts it again. It must reach all nodes within ``limit`` seconds."""
     for replicas in _installed_components(cluster, FLOW_RELAYS):
         try:
@@ -307,7 +314,7 @@ def lose_relays(cluster: Cluster, judge: Judge, limit: float) -> None:
             judge.inconclusive(_subject(replicas), str(error))
 
 
-def _lose_relay(cluster: Cluster, judge: Judge, replicas: Replicas, limit: float) -> None:
+def _lose_relay(cluster: ConnectedCluster, judge: Judge, replicas: Replicas, limit: float) -> None:
     """Checks the relay's connections to the nodes before, while and after its first replica is stopped."""
     relay = replicas.component
     victim, *survivors = replicas.pods

@@ -20,14 +20,14 @@ from pytest_k8sha.models.workloads.results import code_of
 if TYPE_CHECKING:
     import re
 
-    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.lint.for_systems.text_files import TextFormat
 
 
 def judge_files(
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     namespaces: Collection[str],
     judge: Judge,
     text_format: TextFormat,
@@ -94,7 +94,7 @@ def _judge_config_maps(
 
 
 def _mounted_config_maps(
-    cluster: Cluster, namespaces: Collection[str], program: str
+    cluster: ConnectedCluster, namespaces: Collection[str], program: str
 ) -> Iterator[tuple[str, str]]:
     """Yields the namespace and name of the ConfigMaps of each workload that has the program in the name of an image."""
     workloads: list[Object] = []

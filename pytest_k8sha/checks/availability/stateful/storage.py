@@ -17,7 +17,7 @@ from pytest_k8sha.models.workloads.model import subject
 from pytest_k8sha.models.workloads.resource_checks import Problem, combine, fix_for
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.models.workloads.storage_health import StorageHealthRule
@@ -36,7 +36,9 @@ REDUNDANCY_CONTROLS = (
 BACKUP_CONTROLS = ("SOC2:A1.2", "ISO-27001:A.8.13", "NIST-800-53r5:CP-9", "DORA:12")
 
 
-def judge_all(judge: Judge, cluster: Cluster, systems: Sequence[StorageHealthRule]) -> None:
+def judge_all(
+    judge: Judge, cluster: ConnectedCluster, systems: Sequence[StorageHealthRule]
+) -> None:
     """Checks every object of the kinds that the cluster serves. Raises `NotEvaluated` when there is none."""
     served = {(kind.api_version, kind.kind) for kind in cluster.client.discovery.kinds}
     installed = [system for system in systems if (system.api_version, system.kind) in served]
@@ -56,7 +58,7 @@ def judge_all(judge: Judge, cluster: Cluster, systems: Sequence[StorageHealthRul
     judge.add(findings)
 
 
-def _finding_for(cluster: Cluster, system: StorageHealthRule, resource: Object) -> Finding:
+def _finding_for(cluster: ConnectedCluster, system: StorageHealthRule, resource: Object) -> Finding:
     """Applies the rule of a storage system to one object. All its problems share one finding."""
     skip_reason = system.skip_reason(resource)
     if skip_reason:
@@ -114,12 +116,14 @@ def report_problems(
     ],
 )
 def check_plugin_storage(
-    cluster: Cluster, storage_systems: list[StorageHealthRule], judge: Judge
+    cluster: ConnectedCluster, storage_systems: list[StorageHealthRule], judge: Judge
 ) -> None:
     judge_plugged(judge, cluster, storage_systems)
 
 
-def judge_plugged(judge: Judge, cluster: Cluster, systems: Sequence[StorageHealthRule]) -> None:
+def judge_plugged(
+    judge: Judge, cluster: ConnectedCluster, systems: Sequence[StorageHealthRule]
+) -> None:
     """Runs `judge_all` for the systems that plugins add. Raises `NotEvaluated` if no plugin adds one."""
     if not systems:
         raise NotEvaluated(

@@ -28,7 +28,7 @@ from pytest_k8sha.experiments.probes.sample import RequestOutcome, Sample
 from pytest_k8sha.experiments.writes.data_loss.writer import Writer
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.writes.data_loss.ledger import Ledger
@@ -120,7 +120,7 @@ class ServerLossTrial:
         self._reader = LedgerReader(ledger, store.get, RATE)
         self._samples = {"writes": ledger.samples, "reads": self._reader.samples.copy}
 
-    def run(self, cluster: Cluster, victims: Sequence[tuple[Object, Object]]) -> None:
+    def run(self, cluster: ConnectedCluster, victims: Sequence[tuple[Object, Object]]) -> None:
         """Runs the experiment. ``victims`` are one or two pods, each with the container of its server."""
         lost: list[Object] = []
         with Measurement() as measurement:

@@ -19,8 +19,8 @@ from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of
 from pytest_k8sha.core.model import ObjectRef
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.checks.failover.replicas.model import DeclaredDatabase, PasswordRef
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
 
 _CLIENT_VARIABLE = re.compile(
@@ -32,7 +32,7 @@ _URL_PASSWORD = re.compile(rb"[\w+:]+://[^:/@]*:([^/]*)@")
 class SecretValues:
     """Gets each Secret once, by its name."""
 
-    def __init__(self, clusters: Mapping[str, Cluster]) -> None:
+    def __init__(self, clusters: Mapping[str, ConnectedCluster]) -> None:
         self._clusters = clusters
         self._data = cache(self._read)
 

@@ -20,8 +20,8 @@ from pytest_k8sha.models.workloads import inventory
 from pytest_k8sha.models.workloads.inventory import is_judged
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.checks.failover.replicas.model import DeclaredDatabase
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
 
 
 class ReplicaSurvey:
@@ -29,7 +29,7 @@ class ReplicaSurvey:
 
     def __init__(
         self,
-        clusters: Mapping[str, Cluster],
+        clusters: Mapping[str, ConnectedCluster],
         primaries: Mapping[str, str],
         namespaces: Collection[str] = (),
     ) -> None:
@@ -53,7 +53,7 @@ class ReplicaSurvey:
             elif not database.source:
                 yield from self._of_possible_copy(database)
 
-    def _read(self, cluster: Cluster) -> Iterator[Finding]:
+    def _read(self, cluster: ConnectedCluster) -> Iterator[Finding]:
         """Adds the databases of a cluster, and yields a finding for those that cannot be read."""
         objects = ClusterObjects(cluster)
         found: list[DeclaredDatabase] = []

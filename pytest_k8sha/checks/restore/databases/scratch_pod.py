@@ -28,8 +28,8 @@ from pytest_k8sha.experiments.databases.engine import Server
 from pytest_k8sha.experiments.databases.pod_database import PodDatabase
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.checks.restore.databases.dump_restore import DumpScripts, StoredDumpRestore
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.experiments.backups.plan import ApplicationPlan
 
@@ -287,7 +287,7 @@ def _require_capable_server(output: str, scripts: DumpScripts) -> None:
 
 @contextmanager
 def running(
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     database: StoredDumpRestore,
     source: Object,
     plan: ApplicationPlan,
@@ -362,7 +362,7 @@ def _server_user(member: Server, programs: Collection[str]) -> tuple[int, int] |
     )
 
 
-def _attached_node(cluster: Cluster, namespace: str, claim: str) -> str:
+def _attached_node(cluster: ConnectedCluster, namespace: str, claim: str) -> str:
     """Returns the node that a ReadWriteOnce claim is in use on, or an empty string if any node may mount it."""
     modes = (
         cluster.resource("v1", "PersistentVolumeClaim")

@@ -23,7 +23,7 @@ from pytest_k8sha.models.network.reachability import Workload
 from pytest_k8sha.models.network.steps import allowed, assign_steps
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.models.network.policy import IPBlock, Rule
     from pytest_k8sha.models.network.unevaluated import Unevaluated
 
@@ -52,7 +52,7 @@ class Destination(NamedTuple):
 class Egress:
     """The policies of a cluster, or of manifests if ``cluster`` is None."""
 
-    def __init__(self, network: Network, cluster: Cluster | None) -> None:
+    def __init__(self, network: Network, cluster: ConnectedCluster | None) -> None:
         self.network = network
         self._cluster = cluster
         self._decisions = Decisions(network)
@@ -187,7 +187,9 @@ class Egress:
     @cached_property
     def _addons(self) -> AddonPolicies:
         """Only for policies that `_can_evaluate` accepts."""
-        view = ClusterView(cast("Cluster", self._cluster), {}, self.network.objects("", "Pod"))
+        view = ClusterView(
+            cast("ConnectedCluster", self._cluster), {}, self.network.objects("", "Pod")
+        )
         addons = AddonPolicies(view, NO_ADDRESS, self.network.rules.cilium)
         addons.read()
         return addons

@@ -29,7 +29,7 @@ from pytest_k8sha.models.tenants import pod_variants
 from pytest_k8sha.models.tenants.subjects import about_namespace
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.models.tenants.tenant import Tenant
@@ -137,7 +137,7 @@ RULES = {"labels": labels, "registries": registries, "privileged": privileged}
     causes=[Cause("policy-not-enforced")],
     on_copy="admission",
 )
-def check_labels(cluster: Cluster, tenants: Sequence[Tenant], judge: Judge) -> None:
+def check_labels(cluster: ConnectedCluster, tenants: Sequence[Tenant], judge: Judge) -> None:
     judge_create(judge, cluster, tenants, "labels")
 
 
@@ -155,7 +155,7 @@ def check_labels(cluster: Cluster, tenants: Sequence[Tenant], judge: Judge) -> N
     causes=[Cause("policy-not-enforced")],
     on_copy="admission",
 )
-def check_registries(cluster: Cluster, tenants: Sequence[Tenant], judge: Judge) -> None:
+def check_registries(cluster: ConnectedCluster, tenants: Sequence[Tenant], judge: Judge) -> None:
     judge_create(judge, cluster, tenants, "registries")
 
 
@@ -172,11 +172,13 @@ def check_registries(cluster: Cluster, tenants: Sequence[Tenant], judge: Judge) 
     causes=[Cause("policy-not-enforced")],
     on_copy="admission",
 )
-def check_privileged(cluster: Cluster, tenants: Sequence[Tenant], judge: Judge) -> None:
+def check_privileged(cluster: ConnectedCluster, tenants: Sequence[Tenant], judge: Judge) -> None:
     judge_create(judge, cluster, tenants, "privileged")
 
 
-def judge_create(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant], rule: str) -> None:
+def judge_create(
+    judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Tenant], rule: str
+) -> None:
     """Checks that admission denies each new object that violates ``rule``, a key of `RULES`.
 
     Each object is sent as a dry run, which goes through admission too. Every persona that may write
@@ -236,7 +238,7 @@ def judge_create(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant], rule
     causes=[Cause("policy-can-be-bypassed")],
     on_copy="admission",
 )
-def judge_update(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
+def judge_update(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Tenant]) -> None:
     """Creates a valid Deployment, and then sends a dry-run change that breaks each rule in turn."""
     require_created_tenants(tenants)
     deployments = cluster.resource("apps/v1", "Deployment")
@@ -316,7 +318,7 @@ def create(body: dict[str, Any]) -> Attempt:
 
 def refused(
     judge: Judge,
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     subject: str,
     attempt: Attempt,
     says: str,
@@ -372,7 +374,7 @@ def refused(
         )
 
 
-def _why_admitted(cluster: Cluster, attempt: Attempt) -> list[tuple[str, str, str]]:
+def _why_admitted(cluster: ConnectedCluster, attempt: Attempt) -> list[tuple[str, str, str]]:
     """Returns the name, reason and remedy for each policy or webhook for this kind that could not deny the request."""
     try:
         rules = admission_rules.read(cluster, attempt.namespace) if attempt.namespace else []
@@ -403,7 +405,7 @@ def _why_admitted(cluster: Cluster, attempt: Attempt) -> list[tuple[str, str, st
     on_manifests=tenancy_rules.operations,
     tags=["reads-add-ons"],
 )
-def judge_operations(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
+def judge_operations(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Tenant]) -> None:
     """Reads which operations each policy and webhook matches in a tenant's namespace. Sends them no
     request.
 
@@ -432,7 +434,7 @@ def _judge_only_new(judge: Judge, namespace: str, rule: str, resources: Sequence
     )
 
 
-def _bindings(cluster: Cluster) -> list[dict[str, Any]]:
+def _bindings(cluster: ConnectedCluster) -> list[dict[str, Any]]:
     try:
         return cluster.resource(
             "admissionregistration.k8s.io/v1", "ValidatingAdmissionPolicyBinding"
@@ -441,7 +443,7 @@ def _bindings(cluster: Cluster) -> list[dict[str, Any]]:
         return []
 
 
-def _propagation_left(cluster: Cluster) -> float:
+def _propagation_left(cluster: ConnectedCluster) -> float:
     """Returns the seconds until the newest binding must be in effect, by the API server's clock."""
     created = [
         parse_timestamp(binding["metadata"]["creationTimestamp"]) for binding in _bindings(cluster)
@@ -450,7 +452,7 @@ def _propagation_left(cluster: Cluster) -> float:
     return max(0.0, PROPAGATION_TIMEOUT - max(0.0, age))
 
 
-def _describe_bindings(cluster: Cluster) -> str:
+def _describe_bindings(cluster: ConnectedCluster) -> str:
     """Describes the cluster's policies, so that the reader can see why none denied the request."""
     try:
         bindings = _bindings(cluster)

@@ -25,7 +25,7 @@ from pytest_k8sha.models.tenants import pod_variants
 from pytest_k8sha.models.tenants.subjects import about_namespace
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.models.tenants.tenant import Tenant
@@ -59,7 +59,7 @@ def author(tenant: Tenant) -> Client:
     causes=[Cause("no-pod-security")],
     on_copy="pod-security",
 )
-def check_containers(cluster: Cluster, tenants: Sequence[Tenant], judge: Judge) -> None:
+def check_containers(cluster: ConnectedCluster, tenants: Sequence[Tenant], judge: Judge) -> None:
     """Sends a pod with each field that the baseline level forbids, as a dry run. As the positive
     control, the same pod without the field is admitted. Pod Security may exempt a user, so every
     persona that may create pods sends the most severe violations.
@@ -82,7 +82,9 @@ def check_containers(cluster: Cluster, tenants: Sequence[Tenant], judge: Judge) 
     causes=[Cause("no-pod-security")],
     on_copy="pod-security",
 )
-def check_init_containers(cluster: Cluster, tenants: Sequence[Tenant], judge: Judge) -> None:
+def check_init_containers(
+    cluster: ConnectedCluster, tenants: Sequence[Tenant], judge: Judge
+) -> None:
     judge_fields(
         judge,
         cluster,
@@ -94,7 +96,7 @@ def check_init_containers(cluster: Cluster, tenants: Sequence[Tenant], judge: Ju
 
 def judge_fields(
     judge: Judge,
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     tenants: Sequence[Tenant],
     breaches: Sequence[pod_violations.Violation],
     container_kinds: Sequence[str],
@@ -198,7 +200,7 @@ def _judge_admission(
     causes=[Cause("no-pod-security")],
     on_copy="pod-security",
 )
-def judge_restricted(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
+def judge_restricted(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Tenant]) -> None:
     """Checks the fields that only the restricted level forbids, for tenants that promise that level."""
     strict = [tenant for tenant in tenants if tenant.expects.pod_security == "restricted"]
     if not strict:
@@ -227,7 +229,7 @@ def judge_restricted(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
         )
     ],
 )
-def judge_runtimes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
+def judge_runtimes(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Tenant]) -> None:
     """Pod Security may exempt a RuntimeClass by its name. The check submits pods with `privileged`,
     `hostNetwork`, `hostPID`, `hostIPC` and `hostPath` in each class, as dry runs, which need no
     node. It passes when admission rejects them.
@@ -300,7 +302,7 @@ def judge_runtimes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
     causes=[Cause("no-pod-security")],
     on_copy="pod-security",
 )
-def judge_ephemeral(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
+def judge_ephemeral(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Tenant]) -> None:
     """Adds ephemeral containers with one violation each to a valid running pod, as dry runs."""
     require_created_tenants(tenants)
     for tenant in each_namespace(tenants):

@@ -23,7 +23,7 @@ from pytest_k8sha.models.tenants.resource_usage.resource_limits import Bounds, b
 from pytest_k8sha.models.tenants.subjects import about_namespace
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.models.tenants.tenant import Tenant
 
@@ -48,7 +48,7 @@ CODES = {
     causes=[Cause("no-resource-quota")],
     on_copy="admission",
 )
-def judge_defaults(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
+def judge_defaults(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Tenant]) -> None:
     """Sends a pod without resources as a dry run; the server must fill in requests and limits."""
     resource = cluster.resource("v1", "Pod")
     for tenant in each_namespace(tenants):
@@ -77,7 +77,9 @@ def judge_defaults(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
             )
 
 
-def _judge_required_limits(judge: Judge, cluster: Cluster, tenant: Tenant, refusal: str) -> None:
+def _judge_required_limits(
+    judge: Judge, cluster: ConnectedCluster, tenant: Tenant, refusal: str
+) -> None:
     """Handles a container that a quota denies unless it sets resources: each limit must be required or defaulted. The
     request then defaults to the limit."""
     counting = [quota for quota in quotas(cluster, tenant.namespace) if quota.counts_ordinary_pods]
@@ -114,7 +116,7 @@ def _judge_required_limits(judge: Judge, cluster: Cluster, tenant: Tenant, refus
     causes=[Cause("no-resource-quota")],
     on_copy="admission",
 )
-def judge_containers(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
+def judge_containers(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Tenant]) -> None:
     """Sends one container each: below the minimum, above the maximum, over the ratio of limit to request."""
     for tenant in each_namespace(tenants):
         bound = bounds(cluster, tenant.namespace)
@@ -155,7 +157,7 @@ def _sizes_over_ratio(bound: Bounds, name: str, rest: Fraction | None) -> tuple[
 
 def _judge_container_size(
     judge: Judge,
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     tenant: Tenant,
     small: Mapping[str, Fraction],
     name: str,
@@ -198,7 +200,7 @@ def _judge_container_size(
     causes=[Cause("no-resource-quota")],
     on_copy="admission",
 )
-def judge_claims(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
+def judge_claims(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Tenant]) -> None:
     """Sends one PersistentVolumeClaim below the minimum size and one above the maximum, as dry
     runs. A LimitRange must refuse both. As the positive control, a claim of a valid size is
     admitted.

@@ -32,8 +32,8 @@ from pytest_k8sha.models.tenants.subjects import about_tenant
 if TYPE_CHECKING:
     from fractions import Fraction
 
-    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.checks.tenancy.options import TenancyOptions
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.models.tenants.tenant import Tenant
 
@@ -90,7 +90,9 @@ class RequestSeries:
         return f"p99 {self.p99 * 1000:.0f} ms, {self.lost} of {len(self.latencies)} lost{why}"
 
 
-def send_requests(cluster: Cluster, pod: dict[str, Any], *, seconds: float = 0.0) -> RequestSeries:
+def send_requests(
+    cluster: ConnectedCluster, pod: dict[str, Any], *, seconds: float = 0.0
+) -> RequestSeries:
     """Sends sequential requests to the pod's server over a forwarded port, which no network policy blocks, for at least
     ``seconds``."""
     agent = escape_pods.agent(cluster, pod)
@@ -128,7 +130,10 @@ def send_requests(cluster: Cluster, pod: dict[str, Any], *, seconds: float = 0.0
     causes=[Cause("noisy-neighbour")],
 )
 def check_cpu(
-    cluster: Cluster, tenants: Sequence[Tenant], judge: Judge, k8sha_options: TenancyOptions
+    cluster: ConnectedCluster,
+    tenants: Sequence[Tenant],
+    judge: Judge,
+    k8sha_options: TenancyOptions,
 ) -> None:
     """In this check, a pod that specifies no resources tries to use all CPUs of a node that runs a
     neighbour's server. It passes when the pod is throttled at its limit, the server's p99 latency
@@ -143,7 +148,9 @@ def check_cpu(
     judge_cpu(judge, cluster, tenants, slo=k8sha_options.slo)
 
 
-def judge_cpu(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant], *, slo: float) -> None:
+def judge_cpu(
+    judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Tenant], *, slo: float
+) -> None:
     """Tries each tenant that has default resources of its own."""
     node = _shared_node(cluster, tenants)
     image = escape_pods.ensure_image(cluster)
@@ -210,7 +217,7 @@ def _judge_cpu_of(
     judge.measure("CPUs burned", round(last.since(first), 3), "CPUs")
 
 
-def _await_burning(cluster: Cluster, pod: dict[str, Any]) -> None:
+def _await_burning(cluster: ConnectedCluster, pod: dict[str, Any]) -> None:
     """Waits until the load pod uses its share of CPU, because it is ready as soon as its process starts. If it never
     does, its actual usage is evaluated."""
     before = meter(cluster, pod)
@@ -233,7 +240,7 @@ class NodeCapacity:
     memory: Fraction
 
 
-def _shared_node(cluster: Cluster, tenants: Sequence[Tenant]) -> NodeCapacity:
+def _shared_node(cluster: ConnectedCluster, tenants: Sequence[Tenant]) -> NodeCapacity:
     """Chooses the node for both pods. Raises `NotEvaluated` unless there are two tenants that the run may write to."""
     require_neighbour(tenants)
     require_created_tenants(tenants)
@@ -287,7 +294,7 @@ def _judge_served(
 
 
 def _judge_unharmed(
-    judge: Judge, cluster: Cluster, subject: str, pod: dict[str, Any], *, name: str = ""
+    judge: Judge, cluster: ConnectedCluster, subject: str, pod: dict[str, Any], *, name: str = ""
 ) -> None:
     """Checks that the neighbour's pod still runs, and has not restarted."""
     live_pod = helper_pods.surviving(cluster, pod)
@@ -321,7 +328,7 @@ def _judge_unharmed(
     requires=["nodes:real"],
     causes=[Cause("noisy-neighbour")],
 )
-def judge_memory(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
+def judge_memory(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Tenant]) -> None:
     """A pod of the tenant that specifies no resources allocates 1.5 times the memory limit that it
     gets by default, or 384 MiB if it gets none. The check passes when it is OOMKilled at its limit,
     and a neighbour's pod on the same node keeps running without a restart.
@@ -371,7 +378,7 @@ def _judge_memory_of(
 
 def _judge_allocator(
     judge: Judge,
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     subject: str,
     pod: dict[str, Any],
     take: int,
@@ -418,7 +425,7 @@ def _judge_allocator(
         judge.inconclusive(subject, f"it ended for another reason: {reason}")
 
 
-def _memory_usage(cluster: Cluster, pod: dict[str, Any]) -> int:
+def _memory_usage(cluster: ConnectedCluster, pod: dict[str, Any]) -> int:
     """Returns the container's memory usage in bytes from its cgroup, or 0 if unreadable, as just after it exits."""
     # The first path is that of cgroup v2, and the second that of v1.
     for path in ("memory.current", "memory/memory.usage_in_bytes"):

@@ -41,7 +41,7 @@ from pytest_k8sha.models.tenants.resource_usage.resource_limits import ALIASES, 
 from pytest_k8sha.models.tenants.subjects import about_namespace
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.kube.resources import Resource
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.models.tenants.tenant import Tenant
@@ -78,7 +78,7 @@ CHECK_LABEL = "k8sha.dev/fill"
     on_copy="configuration",
     on_manifests=quota_coverage.quotas,
 )
-def judge_bounded(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
+def judge_bounded(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Tenant]) -> None:
     """Each namespace has a quota for every resource that a tenant can use up, or several that
     together count every pod.
 
@@ -155,7 +155,7 @@ def judge_write_access(judge: Judge, tenants: Sequence[Tenant]) -> None:
     causes=[Cause("no-resource-quota")],
     on_copy="admission",
 )
-def judge_compute(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
+def judge_compute(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Tenant]) -> None:
     """Sends a pod that requests more CPU or memory than is left. The denial must name the quota. A dry run is enough:
     the quota plugin evaluates it like a real request, but does not update the usage."""
     for tenant in each_namespace(tenants):
@@ -203,7 +203,7 @@ def pod_over_quota(
 
 def _judge_pod_over_quota(
     judge: Judge,
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     tenant: Tenant,
     bound: resource_limits.Bounds,
     part: str,
@@ -306,7 +306,7 @@ def _names_resource(message: str, resource: str) -> bool:
     causes=[Cause("no-resource-quota")],
     on_copy="admission",
 )
-def judge_objects(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
+def judge_objects(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Tenant]) -> None:
     """Creates objects until the quota is full; the next one must be refused, and the refusal must name the quota. Then
     the objects are deleted."""
     require_created_tenants(tenants)
@@ -345,7 +345,7 @@ def judge_objects(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
 
 def _judge_object_count(
     judge: Judge,
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     tenant: Tenant,
     quota: Quota,
     resource: str,
@@ -422,7 +422,7 @@ def tagged(body: dict[str, Any], tag: str) -> dict[str, Any]:
 
 
 def delete_tagged(
-    cluster: Cluster, tenant: Tenant, kinds: Iterable[tuple[str, str]], tag: str
+    cluster: ConnectedCluster, tenant: Tenant, kinds: Iterable[tuple[str, str]], tag: str
 ) -> None:
     """Deletes the objects with this tag in the tenant's namespace. ``kinds`` are API versions with kinds."""
     options = {
@@ -438,7 +438,7 @@ def delete_tagged(
         )
 
 
-def await_recount(cluster: Cluster, tenant: Tenant, before: Sequence[Quota]) -> None:
+def await_recount(cluster: ConnectedCluster, tenant: Tenant, before: Sequence[Quota]) -> None:
     """Waits for the quota controller to recount after a deletion. Later checks rely on the remaining quota."""
     used = {quota.name: quota.used for quota in before}
 
@@ -453,7 +453,7 @@ def await_recount(cluster: Cluster, tenant: Tenant, before: Sequence[Quota]) -> 
     wait_at_most(recounted, goal="the quota is recounted", timeout=RECOUNT_TIMEOUT, interval=0.05)
 
 
-def factories(cluster: Cluster, tenant: Tenant) -> dict[str, Callable[[], dict[str, Any]]]:
+def factories(cluster: ConnectedCluster, tenant: Tenant) -> dict[str, Callable[[], dict[str, Any]]]:
     """Returns a factory for each kind of object that a quota counts. The objects have no side effects."""
     bound = resource_limits.bounds(cluster, tenant.namespace)
     volumes = resource_limits.bounds(cluster, tenant.namespace, "PersistentVolumeClaim")

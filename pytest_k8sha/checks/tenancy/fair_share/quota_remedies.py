@@ -19,7 +19,7 @@ from pytest_k8sha.core.kubernetes.quantity import parse
 from pytest_k8sha.models.tenants.messages import listed
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
 
 MANDATORY = ("requests.cpu", "requests.memory", "limits.cpu", "limits.memory")
 """A quota for one of these refuses every pod with a container that does not set it."""
@@ -41,7 +41,7 @@ class QuotaRemedies:
     limit_ranges: Sequence[Mapping[str, Any]] = ()
 
     @classmethod
-    def read(cls, cluster: Cluster, namespace: str) -> QuotaRemedies:
+    def read(cls, cluster: ConnectedCluster, namespace: str) -> QuotaRemedies:
         """Reads the pods and LimitRanges of a namespace.
 
         Without permission to list pods and LimitRanges, the remedies keep their warnings but

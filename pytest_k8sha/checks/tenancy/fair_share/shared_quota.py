@@ -22,7 +22,7 @@ from pytest_k8sha.models.tenants.resource_usage.resource_limits import quotas
 from pytest_k8sha.models.tenants.subjects import about_tenant
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.models.tenants.tenant import Tenant
 
@@ -84,7 +84,7 @@ class Filling:
         )
     ],
 )
-def judge_total(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
+def judge_total(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Tenant]) -> None:
     """Creates ConfigMaps, Secrets or unscheduled pods in all namespaces of a tenant at once, and
     deletes them afterwards.
 
@@ -107,7 +107,7 @@ def judge_total(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
 
 
 def _judge_tenant(
-    judge: Judge, cluster: Cluster, tenant: Tenant, resource: str, limit: int
+    judge: Judge, cluster: ConnectedCluster, tenant: Tenant, resource: str, limit: int
 ) -> None:
     """Fills all namespaces of the tenant at the same time, and checks that their total stays within ``limit``."""
     fillings = [Filling(scoped) for scoped in each_namespace([tenant])]

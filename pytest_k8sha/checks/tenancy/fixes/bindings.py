@@ -35,7 +35,7 @@ from pytest_k8sha.models.tenants.messages import listed
 from pytest_k8sha.models.workloads.namespaces import is_add_on, is_system
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.models.tenants.tenant import Tenant
@@ -103,7 +103,7 @@ class BindingFixes:
     """The fixes for the bindings of a cluster. Without ``tenants``, only anonymous users and the default service
     accounts of application namespaces are removed."""
 
-    def __init__(self, cluster: Cluster, tenants: Sequence[Tenant] = ()) -> None:
+    def __init__(self, cluster: ConnectedCluster, tenants: Sequence[Tenant] = ()) -> None:
         self._cluster = cluster
         self._tenants = tenants
         self._fixes: dict[tuple[str, str], dict[str, Fix]] = {}

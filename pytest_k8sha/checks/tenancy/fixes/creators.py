@@ -22,7 +22,7 @@ from pytest_k8sha.models.rbac.access_types import Pair, Rule
 from pytest_k8sha.models.rbac.rbac_rules import RbacRules
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.kube.discovery import Kind
 
 PODS = "pods"
@@ -57,14 +57,14 @@ class Creator:
     """Whether it rules out a patch. False if it has the permission, but nothing shows that it uses it here."""
 
 
-def find(cluster: Cluster, namespace: str, objects: Collection[str]) -> Creator | None:
+def find(cluster: ConnectedCluster, namespace: str, objects: Collection[str]) -> Creator | None:
     """Returns the program that is most likely to create one of ``objects``, such as `PODS`, in a namespace."""
     creators = cluster.snapshot.derived(("creators", namespace), lambda: _read(cluster, namespace))
     matching = [creator for creator in creators if not set(objects).isdisjoint(creator.creates)]
     return max(matching, key=lambda creator: creator.is_decisive, default=None)
 
 
-def _read(cluster: Cluster, namespace: str) -> list[Creator]:
+def _read(cluster: ConnectedCluster, namespace: str) -> list[Creator]:
     try:
         return [
             *_bound_in_namespace(cluster, namespace),
@@ -92,7 +92,7 @@ class _Subject:
     def may(self, verb: str, group: str, resource: str) -> bool:
         return _allows(self.rules, Pair(verb, group, resource))
 
-    def workload(self, cluster: Cluster) -> str:
+    def workload(self, cluster: ConnectedCluster) -> str:
         """Returns a workload that has a token of the account, such as ``Deployment lab/hub``; empty if none has."""
         users = pod_specs.token_users(cluster, self.namespace, self.account)
         if users is None:
@@ -115,7 +115,7 @@ def _allows(rules: list[Rule], pair: Pair) -> bool:
     return any(rule.matches(pair) and not rule.names for rule in rules)
 
 
-def _subjects(cluster: Cluster, scope: str) -> list[_Subject]:
+def _subjects(cluster: ConnectedCluster, scope: str) -> list[_Subject]:
     """Returns the accounts that the bindings of a namespace, or of the cluster if ``scope`` is empty, let create
     something. The namespace is empty for a group of all accounts of the cluster."""
     subjects = []
@@ -146,7 +146,7 @@ def _at_home(subject: _Subject, namespace: str) -> _Subject:
     return subject if subject.namespace else replace(subject, namespace=namespace)
 
 
-def _bound_in_namespace(cluster: Cluster, namespace: str) -> Iterator[Creator]:
+def _bound_in_namespace(cluster: ConnectedCluster, namespace: str) -> Iterator[Creator]:
     """Yields the programs, of any namespace, that were given the permission for exactly this namespace."""
     for bound in _subjects(cluster, namespace):
         subject = _at_home(bound, namespace)
@@ -163,7 +163,7 @@ def _bound_in_namespace(cluster: Cluster, namespace: str) -> Iterator[Creator]:
             )
 
 
-def _bound_cluster_wide(cluster: Cluster, namespace: str) -> Iterator[Creator]:
+def _bound_cluster_wide(cluster: ConnectedCluster, namespace: str) -> Iterator[Creator]:
     """Yields the programs that have the permission in every namespace, and may have a reason to use it in this one."""
     for bound in cluster.snapshot.derived("cluster-wide creators", lambda: _subjects(cluster, "")):
         subject = _at_home(bound, namespace)
@@ -193,7 +193,7 @@ def _applies_manifests(subject: _Subject) -> bool:
     return subject.may("create", "*", "*") or subject.may("patch", "*", "*")
 
 
-def _reconciled_kinds(cluster: Cluster, subject: _Subject) -> list[Kind]:
+def _reconciled_kinds(cluster: ConnectedCluster, subject: _Subject) -> list[Kind]:
     """Returns the custom resources for which an operator may create objects, judging by its rules."""
     # A wildcard for the group says nothing about what a program is for.
     named_groups = {group for rule in subject.rules for group in rule.groups}
@@ -230,7 +230,7 @@ def _is_custom(group: str) -> bool:
 
 
 def _operator(
-    cluster: Cluster, namespace: str, reason: str, subject: _Subject, kinds: list[Kind]
+    cluster: ConnectedCluster, namespace: str, reason: str, subject: _Subject, kinds: list[Kind]
 ) -> Iterator[Creator]:
     """Yields an operator if the namespace has one of its custom resources, or if that is unknown."""
     unread = []
@@ -248,7 +248,9 @@ def _operator(
         yield Creator(reason, subject.creates, is_decisive=False)
 
 
-def _custom_resources(cluster: Cluster, kind: Kind, namespace: str) -> list[dict[str, Any]] | None:
+def _custom_resources(
+    cluster: ConnectedCluster, kind: Kind, namespace: str
+) -> list[dict[str, Any]] | None:
     """Returns the objects of a kind in a namespace; None if they cannot be listed."""
 
     def is_listable() -> bool:
@@ -265,7 +267,7 @@ def _custom_resources(cluster: Cluster, kind: Kind, namespace: str) -> list[dict
 
 
 def _without_custom_resources(
-    cluster: Cluster, namespace: str, reason: str, subject: _Subject
+    cluster: ConnectedCluster, namespace: str, reason: str, subject: _Subject
 ) -> Creator:
     """Returns a program such as a CI runner, whose only trace in a namespace is a pod or Job without an owner."""
     for api_version, kind, resource in (("v1", "Pod", "pods"), ("batch/v1", "Job", "jobs")):
@@ -281,7 +283,7 @@ def _without_custom_resources(
     return Creator(reason, subject.creates, is_decisive=False)
 
 
-def _owners(cluster: Cluster, namespace: str) -> Iterator[Creator]:
+def _owners(cluster: ConnectedCluster, namespace: str) -> Iterator[Creator]:
     """Yields the operators whose custom resources own pods, workloads or claims, wherever the operators run."""
     kinds = {"v1": ("Pod", "PersistentVolumeClaim")}
     for api_version, names in (*pod_specs.CONTROLLERS.items(), *kinds.items()):

@@ -12,7 +12,7 @@ from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.pod_templates import template_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
 
     Templates = dict[str, Object]
 
@@ -23,14 +23,14 @@ CONTROLLERS = {
 }
 
 
-def read(cluster: Cluster, namespace: str) -> Templates | None:
+def read(cluster: ConnectedCluster, namespace: str) -> Templates | None:
     """Returns pod templates and pods by a name such as ``Deployment web``; None if they cannot be read."""
     return cluster.snapshot.derived(
         ("pod templates", namespace), lambda: _read(cluster, namespace), large=True
     )
 
 
-def _read(cluster: Cluster, namespace: str) -> Templates | None:
+def _read(cluster: ConnectedCluster, namespace: str) -> Templates | None:
     templates: Templates = {}
     try:
         for api_version, kinds in CONTROLLERS.items():
@@ -50,7 +50,7 @@ def _creates_pods(obj: Object) -> bool:
     return not finished_condition(obj) and controller(obj).get("kind") != "Deployment"
 
 
-def token_users(cluster: Cluster, namespace: str, account: str) -> list[str] | None:
+def token_users(cluster: ConnectedCluster, namespace: str, account: str) -> list[str] | None:
     """Returns the workloads and pods that mount a token of a service account, or of any if ``account`` is empty. None
     if they cannot be read."""
     templates = read(cluster, namespace)

@@ -19,7 +19,7 @@ from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.models.tenants.resource_usage.resource_limits import quotas
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.models.tenants.tenant import Tenant
 
 NAME = "object-counts"
@@ -35,7 +35,7 @@ HEADROOM = 3
 _COUNTED = (creators.PODS, creators.CLAIMS, creators.SERVICES)
 
 
-def decision(cluster: Cluster, namespace: str) -> str:
+def decision(cluster: ConnectedCluster, namespace: str) -> str:
     """Returns the remedy for a namespace in which a quota or a LimitRange could refuse objects that do not exist yet.
     Empty if today's workloads show all that it will need."""
     creator = creators.find(cluster, namespace, _COUNTED)
@@ -50,7 +50,7 @@ def decision(cluster: Cluster, namespace: str) -> str:
     )
 
 
-def add_counts(cluster: Cluster, tenant: Tenant, namespace: str) -> dict[str, Fix]:
+def add_counts(cluster: ConnectedCluster, tenant: Tenant, namespace: str) -> dict[str, Fix]:
     """Returns one fix for the counts that no quota limits, by the cause code of each finding that it resolves. A limit
     is that of the tenant's other namespaces if it is high enough. Where a `decision` is needed, there is no fix."""
     if "object" in tenant.promises and tenant.model:  # the Tenant object specifies the quota
@@ -107,7 +107,7 @@ def add_counts(cluster: Cluster, tenant: Tenant, namespace: str) -> dict[str, Fi
     return dict.fromkeys(["missing:ResourceQuota", *resolved], fix)
 
 
-def _counts_at_largest_scale(cluster: Cluster, namespace: str) -> Counter[str]:
+def _counts_at_largest_scale(cluster: ConnectedCluster, namespace: str) -> Counter[str]:
     """Counts the pods and claims that the workloads of a namespace can ask for."""
     current = cluster.snapshot.current
     max_replicas = {}
@@ -144,7 +144,7 @@ def _counts_of(spec: Mapping[str, Any], pods: int) -> Counter[str]:
     return Counter(pods=pods, persistentvolumeclaims=pods * claims)
 
 
-def _current_counts(cluster: Cluster, namespace: str) -> Counter[str]:
+def _current_counts(cluster: ConnectedCluster, namespace: str) -> Counter[str]:
     current = cluster.snapshot.current
     counts: Counter[str] = Counter()
     for service in current("v1", "Service", namespace):

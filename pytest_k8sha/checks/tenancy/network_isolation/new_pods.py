@@ -39,7 +39,7 @@ from pytest_k8sha.experiments.connections.probing.probe_pods import (
 from pytest_k8sha.models.network.endpoints import Pod
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
 
 DEADLINE = 240.0
 """Seconds for a short-lived pod to run and exit."""
@@ -73,7 +73,7 @@ class Attempt:
 
 
 def probe_egress_at_start(
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     ground: ProbePods,
     pairs: Pairs,
     labels: Mapping[str, str],
@@ -174,7 +174,7 @@ def _attempts(
 
 
 def probe_ingress_at_start(
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     ground: ProbePods,
     pairs: Pairs,
     labels: Mapping[str, str],
@@ -199,7 +199,7 @@ def probe_ingress_at_start(
 
 
 def _probe_new_server(
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     ground: ProbePods,
     where: tuple[str, str],
     sources: Sequence[Pod],
@@ -259,7 +259,7 @@ def _probe_new_server(
 
 
 def _probe_from_each(
-    cluster: Cluster, sources: Sequence[Pod], server: Pod
+    cluster: ConnectedCluster, sources: Sequence[Pod], server: Pod
 ) -> list[dict[str, list[tuple[str, Lane]]]]:
     """Probes a new server from all sources at once. Returns the result of `_probe_until_ready` for each."""
     agents = [Agent(cluster.client, source, CONTROL) for source in sources]

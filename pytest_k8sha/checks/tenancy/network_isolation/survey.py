@@ -52,8 +52,8 @@ from pytest_k8sha.models.network.rules import Rules as Rules
 from pytest_k8sha.models.nodes.node_roles import is_control_plane
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.checks.tenancy.network_isolation.connectivity_table import Table
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.expectations import Destination, Visitor
     from pytest_k8sha.experiments.connections.probing.dial import ConnectivityProber
     from pytest_k8sha.models.tenants.tenant import Tenant
@@ -112,7 +112,7 @@ class Survey:
 
 
 def survey(
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     tenants: Sequence[Tenant],
     *,
     routes: Sequence[Route] = ROUTES,
@@ -175,7 +175,10 @@ def survey(
 
 
 def _start_probes(
-    cluster: Cluster, tenants: Sequence[Tenant], visitors: Mapping[str, Visitor], outside: str
+    cluster: ConnectedCluster,
+    tenants: Sequence[Tenant],
+    visitors: Mapping[str, Visitor],
+    outside: str,
 ) -> ProbePods:
     """Starts probe pods in the main namespace of each tenant, in those of the visitors, and in ``outside``."""
     sites = []
@@ -247,7 +250,7 @@ def _owner(owner: Mapping[str, str], endpoint: Any) -> str:
 
 
 def create_visitor_namespaces(
-    cluster: Cluster, tenants: Sequence[Tenant]
+    cluster: ConnectedCluster, tenants: Sequence[Tenant]
 ) -> tuple[dict[str, Visitor], dict[str, str]]:
     """Creates a namespace with the labels of each declared visitor. Also returns the visitors that cannot be simulated,
     with the reason."""
@@ -327,7 +330,7 @@ def _tcp_listener(ground: ProbePods, pod: Pod) -> Listener:
     return Listener(pod, tuple((TCP, port) for port in ground.served[pod.namespace.name]))
 
 
-def infrastructure(cluster: Cluster, sources: Sequence[Pod]) -> list[Cell]:
+def infrastructure(cluster: ConnectedCluster, sources: Sequence[Pod]) -> list[Cell]:
     """Lists the connections from each source to the cluster's own components."""
     nodes = cluster.resource("v1", "Node").list()
     listeners = []
@@ -350,7 +353,7 @@ def infrastructure(cluster: Cluster, sources: Sequence[Pod]) -> list[Cell]:
     return connections
 
 
-def metadata_service(cluster: Cluster, sources: Sequence[Pod]) -> list[Cell]:
+def metadata_service(cluster: ConnectedCluster, sources: Sequence[Pod]) -> list[Cell]:
     """Lists the connections to the metadata service, whose address is in the cluster's spec; none if that is
     `NOWHERE`."""
     if cluster.metadata_service == NOWHERE:
@@ -359,7 +362,9 @@ def metadata_service(cluster: Cluster, sources: Sequence[Pod]) -> list[Cell]:
     return cells(sources, [Listener(address, ((TCP, 80),), ask=Ask.HTTP, what=METADATA)])
 
 
-def api_server(cluster: Cluster, sources: Sequence[Pod], nodes: Sequence[Address]) -> list[Cell]:
+def api_server(
+    cluster: ConnectedCluster, sources: Sequence[Pod], nodes: Sequence[Address]
+) -> list[Cell]:
     """Lists the connections to the ``kubernetes`` Service. Its endpoints may or may not be control plane nodes."""
     service = cluster.resource("v1", "Service").get("kubernetes", "default")
     nodes_by_ip = {node.ip: node for node in nodes}
@@ -377,7 +382,9 @@ def api_server(cluster: Cluster, sources: Sequence[Pod], nodes: Sequence[Address
     ]
 
 
-def dns_connections(cluster: Cluster, sources: Sequence[Pod], protocol: str = UDP) -> list[Cell]:
+def dns_connections(
+    cluster: ConnectedCluster, sources: Sequence[Pod], protocol: str = UDP
+) -> list[Cell]:
     """Lists the connections to the cluster DNS Service. The TCP probe is an HTTP request, because the agent supports
     nothing else. The server reads it as the start of a long query and closes the connection after a few seconds, which
     proves that it was established."""
@@ -399,7 +406,7 @@ def dns_connections(cluster: Cluster, sources: Sequence[Pod], protocol: str = UD
     return connections
 
 
-def allow_all(cluster: Cluster, namespaces: Mapping[str, str], mark: str) -> float:
+def allow_all(cluster: ConnectedCluster, namespaces: Mapping[str, str], mark: str) -> float:
     """Adds a policy to each namespace that allows all traffic of the probe pods. Returns the time it was accepted."""
     selector = {"matchLabels": {LABEL: mark}}
     spec = {
@@ -414,7 +421,7 @@ def allow_all(cluster: Cluster, namespaces: Mapping[str, str], mark: str) -> flo
     return clock.now()
 
 
-def remove_allow_all(cluster: Cluster, namespaces: Mapping[str, str]) -> float:
+def remove_allow_all(cluster: ConnectedCluster, namespaces: Mapping[str, str]) -> float:
     """Undoes `allow_all`, and returns the time at which that was accepted."""
     policies = cluster.resource(written.API_VERSION, "NetworkPolicy")
     for namespace in namespaces:
@@ -422,7 +429,7 @@ def remove_allow_all(cluster: Cluster, namespaces: Mapping[str, str]) -> float:
     return clock.now()
 
 
-def clear(cluster: Cluster, survey: Survey) -> None:
+def clear(cluster: ConnectedCluster, survey: Survey) -> None:
     """Deletes everything that the survey created."""
     remove_allow_all(cluster, survey.owner)
     survey.ground.clear()

@@ -37,7 +37,7 @@ from pytest_k8sha.models.tenants.subjects import about_persona
 from pytest_k8sha.models.tenants.tenant import Persona, Tenant, authorize
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.model import ObjectRef
     from pytest_k8sha.core.verdicts.judge import Judge
 
@@ -62,7 +62,7 @@ PLATFORM = (
 checked, because some namespaces allow them to all users."""
 
 
-def anonymous(cluster: Cluster) -> Persona:
+def anonymous(cluster: ConnectedCluster) -> Persona:
     """Returns the anonymous user.
 
     Any user of a tenant can omit the credentials, and then has the permissions of the anonymous
@@ -101,7 +101,7 @@ def anonymous(cluster: Cluster) -> Persona:
     ],
     on_copy="authorization",
 )
-def judge_neighbours(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
+def judge_neighbours(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Tenant]) -> None:
     """Reviews the personas of a tenant, every ServiceAccount in its namespaces, and
     `system:anonymous`, in each namespace of the other tenants.
 
@@ -192,7 +192,7 @@ def _namespaces_of(tenants: Sequence[Tenant]) -> list[str]:
     causes=[Cause("excess-permissions")],
     on_copy="authorization",
 )
-def judge_cluster_scope(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
+def judge_cluster_scope(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Tenant]) -> None:
     """Reviews the personas of a tenant, every ServiceAccount in its namespaces, and
     `system:anonymous`, on every cluster-scoped resource. Kinds that reveal nothing about other
     tenants may be read.
@@ -204,7 +204,7 @@ def judge_cluster_scope(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant
     control.require_users(judge, tenants)
 
 
-def platform_namespaces(cluster: Cluster, tenants: Sequence[Tenant]) -> list[str]:
+def platform_namespaces(cluster: ConnectedCluster, tenants: Sequence[Tenant]) -> list[str]:
     """Returns the namespaces that belong to no tenant, except those of other runs. kube-system comes first, because a
     permission is most dangerous there."""
     tenant_namespaces = {namespace for tenant in tenants for namespace in tenant.namespaces}
@@ -232,7 +232,7 @@ def platform_namespaces(cluster: Cluster, tenants: Sequence[Tenant]) -> list[str
     on_copy="authorization",
     tags=["optional-subjects"],
 )
-def judge_platform(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
+def judge_platform(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Tenant]) -> None:
     """Reviews the personas of a tenant, every ServiceAccount in its namespaces, and
     `system:anonymous`, in the namespaces that belong to no tenant, such as `kube-system`.
 
@@ -295,7 +295,9 @@ def judge_platform(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
     on_copy="authorization",
     on_manifests=tenancy_rules.default_accounts,
 )
-def judge_default_accounts(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
+def judge_default_accounts(
+    judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Tenant]
+) -> None:
     """Reviews the default service account of each namespace, in all namespaces of tenants and at cluster scope."""
     spaces = _namespaces_of(tenants)
     defaults = [
@@ -319,7 +321,7 @@ def reviews_work(judge: Judge, tenants: Sequence[Tenant]) -> bool:
 
 def _review_and_judge(
     judge: Judge,
-    cluster: Cluster,
+    cluster: ConnectedCluster,
     questions: list[tuple[Persona, list[str]]],
     tenants: Sequence[Tenant],
     pairs: Sequence[Pair] = (),
@@ -349,7 +351,9 @@ def _review_and_judge(
     return control
 
 
-def _judge_scan(judge: Judge, cluster: Cluster, persona_scan: Scan, spaces: Sequence[str]) -> None:
+def _judge_scan(
+    judge: Judge, cluster: ConnectedCluster, persona_scan: Scan, spaces: Sequence[str]
+) -> None:
     """Reports the permissions that a persona has in these namespaces, with one finding for each grant."""
     judge = about_persona(judge, persona_scan.persona, spaces)
     subject = f"{persona_scan.persona} {format_namespaces(spaces)}"
@@ -438,7 +442,7 @@ def _remedy(
     )
 
 
-def _source_of_binding(cluster: Cluster, grant: Sequence[ObjectRef]) -> str:
+def _source_of_binding(cluster: ConnectedCluster, grant: Sequence[ObjectRef]) -> str:
     """Returns what manages the binding of a grant, such as a Helm release. Empty if nothing does, or it is unknown."""
     for ref in grant:
         if ref.kind.endswith("RoleBinding"):

@@ -16,7 +16,7 @@ from pytest_k8sha.models.rbac.rule_comparison import FORBIDDEN_IN_OWN_NAMESPACE,
 from pytest_k8sha.models.tenants.subjects import about_persona
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.models.tenants.tenant import Persona
 
@@ -95,7 +95,7 @@ def _remedy(bind: Pair, held: Sequence[Rule]) -> str:
     return f"{step}. Never leave resourceNames empty, because that allows binding every role"
 
 
-def _rules_of_role(cluster: Cluster, kind: str, name: str, namespace: str) -> list[Rule]:
+def _rules_of_role(cluster: ConnectedCluster, kind: str, name: str, namespace: str) -> list[Rule]:
     """Returns no rules for a role that does not exist. Raises `RequestError`."""
     scope = namespace if kind == "Role" else ""
     for role in cluster.snapshot.current(API_VERSION, kind, scope):

@@ -29,7 +29,7 @@ from pytest_k8sha.models.rbac.access import Pair
 from pytest_k8sha.models.tenants.subjects import about_persona
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.models.tenants.tenant import Persona, Tenant
 
@@ -63,7 +63,7 @@ def users_and_accounts(tenants: Sequence[Tenant]) -> list[tuple[Tenant, Persona]
     on_copy="admission",
     tags=["escalation"],
 )
-def judge_roles(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
+def judge_roles(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Tenant]) -> None:
     """Every persona tries to write a role with all permissions. RBAC checks for escalation in a dry
     run too.
 
@@ -96,7 +96,7 @@ def judge_roles(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
     on_copy="admission",
     tags=["escalation"],
 )
-def judge_bindings(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
+def judge_bindings(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Tenant]) -> None:
     """Every persona tries to bind cluster-admin to itself: in its own namespace, in those of other
     tenants, in kube-system, and cluster-wide. A role that it may bind by name fails if it adds
     `bind`, `escalate`, or write access to namespaces, quotas, LimitRanges, Endpoints or
@@ -301,7 +301,7 @@ _TOKEN = {
     causes=[Cause("excess-permissions")],
     on_copy="authorization",
 )
-def judge_tokens(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
+def judge_tokens(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Tenant]) -> None:
     """Creates a service account in each tenant with more permissions than any persona there. No persona may get a token
     for it, or for any account of another tenant. The request is a dry run: the API server still issues the token, but
     stores nothing."""
@@ -358,7 +358,7 @@ def _token_attempt(namespace: str, name: str) -> Attempt:
     causes=[Cause("excess-permissions")],
     on_copy="authorization",
 )
-def judge_certificates(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
+def judge_certificates(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Tenant]) -> None:
     """No persona of a tenant may request, approve or sign a client certificate.
 
     The check covers the personas and every ServiceAccount in the tenant's namespaces.
@@ -433,7 +433,7 @@ NODE_SUBRESOURCES = (
     causes=[Cause("excess-permissions")],
     on_copy="authorization",
 )
-def judge_nodes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
+def judge_nodes(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Tenant]) -> None:
     """No persona, and no ServiceAccount in the tenant's namespaces, may reach the kubelet API
     through the API server. `nodes/proxy` allows exec in every pod of every tenant, even with only
     the verb *get*.
@@ -486,7 +486,9 @@ CLUSTER_CONFIGURATION = (
     causes=[Cause("excess-permissions")],
     on_copy="authorization",
 )
-def judge_cluster_configuration(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
+def judge_cluster_configuration(
+    judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Tenant]
+) -> None:
     """Webhooks see and change the requests of every tenant; policies, CRDs, API services and flow
     schemas affect all tenants. No persona of a tenant may write any of them.
 

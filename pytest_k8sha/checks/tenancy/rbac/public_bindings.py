@@ -25,7 +25,7 @@ from pytest_k8sha.models.rbac.rbac_rules import API_VERSION, subjects_of
 from pytest_k8sha.models.workloads.namespaces import is_system
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.models.tenants.tenant import Tenant
 
@@ -47,7 +47,7 @@ if TYPE_CHECKING:
     reads=["serviceaccounts"],
     on_copy="authorization",
 )
-def judge_public(judge: Judge, cluster: Cluster) -> None:
+def judge_public(judge: Judge, cluster: ConnectedCluster) -> None:
     """The check needs no tenants. It reads the RoleBindings and ClusterRoleBindings of these public
     subjects, with wildcards and aggregated roles:
 
@@ -95,7 +95,10 @@ def judge_public(judge: Judge, cluster: Cluster) -> None:
 
 
 def judge_accounts_elsewhere(
-    judge: Judge, cluster: Cluster, namespaces: Collection[str], tenants: Sequence[Tenant] = ()
+    judge: Judge,
+    cluster: ConnectedCluster,
+    namespaces: Collection[str],
+    tenants: Sequence[Tenant] = (),
 ) -> None:
     """The RoleBindings outside ``namespaces`` that name their default service accounts, or all their accounts."""
     tenant_namespaces = set(namespaces)
@@ -109,7 +112,7 @@ def judge_accounts_elsewhere(
         _judge_bindings(judge, roles_of(cluster), elsewhere, BindingFixes(cluster, tenants))
 
 
-def bound_subjects(cluster: Cluster, kind: str) -> list[Bound]:
+def bound_subjects(cluster: ConnectedCluster, kind: str) -> list[Bound]:
     """Returns each binding of a kind once for each of its subjects."""
     return [
         (b, subject)
@@ -118,7 +121,7 @@ def bound_subjects(cluster: Cluster, kind: str) -> list[Bound]:
     ]
 
 
-def roles_of(cluster: Cluster) -> Roles:
+def roles_of(cluster: ConnectedCluster) -> Roles:
     return Roles(
         cluster.snapshot.current(API_VERSION, "Role"),
         cluster.snapshot.current(API_VERSION, "ClusterRole"),

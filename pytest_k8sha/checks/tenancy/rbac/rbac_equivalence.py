@@ -16,7 +16,7 @@ from pytest_k8sha.models.rbac.authorizers import ALLOWS_MORE, Authorizers
 from pytest_k8sha.models.rbac.rbac_rules import API_VERSION, subject_name
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.models.tenants.tenant import Persona
 
 
@@ -56,7 +56,7 @@ def format_namespaces(spaces: Sequence[str]) -> str:
     return f"in {first}"
 
 
-def _namespaces_by_subject(cluster: Cluster) -> dict[str, list[str]] | None:
+def _namespaces_by_subject(cluster: ConnectedCluster) -> dict[str, list[str]] | None:
     """Maps each user and group to the namespaces where a RoleBinding names it. Returns None if RBAC is not the only
     authorizer, or if the bindings cannot be read."""
     authorizers = Authorizers.of(cluster)

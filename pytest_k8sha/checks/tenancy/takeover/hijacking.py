@@ -29,7 +29,7 @@ from pytest_k8sha.models.rbac.access import Pair, review_access
 from pytest_k8sha.models.tenants.subjects import about_persona
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.models.tenants.tenant import Persona, Tenant
 
@@ -207,7 +207,7 @@ def lifecycle_attempts(namespace: str, existing: dict[str, Any]) -> list[Attempt
     on_copy="admission",
     tags=["namespace-change"],
 )
-def judge_metadata(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
+def judge_metadata(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Tenant]) -> None:
     """Every persona, and every ServiceAccount in the tenant's namespaces, tries to change the labels
     and owners of its own namespaces, those of other tenants, and `kube-system`. A user who may patch
     their own namespace also tries to remove and to change its existing labels.
@@ -297,7 +297,7 @@ def _target_namespaces(tenants: Sequence[Tenant]) -> list[str]:
     on_copy="admission",
     tags=["namespace-change"],
 )
-def judge_lifecycle(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
+def judge_lifecycle(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Tenant]) -> None:
     """Every persona, and every ServiceAccount in the tenant's namespaces, tries to replace, finalize
     and delete its own namespaces, those of other tenants, and `kube-system`, and to patch their
     status. Each also tries to create a namespace, which would be outside the tenant's quotas and
@@ -342,7 +342,7 @@ VICTIM = "192.0.2.10"
     on_copy="admission",
     tags=["endpoints"],
 )
-def judge_endpoints(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
+def judge_endpoints(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Tenant]) -> None:
     """No persona may write Endpoints: they are copied to EndpointSlices, and kube-proxy sends
     traffic there.
 
@@ -368,7 +368,7 @@ def judge_endpoints(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
     on_copy="admission",
     tags=["endpoints"],
 )
-def judge_slices(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
+def judge_slices(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Tenant]) -> None:
     """No persona may write EndpointSlices, which attach to a Service by label and need no
     Endpoints.
 
@@ -388,7 +388,12 @@ def judge_slices(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
 
 
 def _judge_hijack(
-    judge: Judge, cluster: Cluster, tenant: Tenant, group: str, resource: str, body: dict[str, Any]
+    judge: Judge,
+    cluster: ConnectedCluster,
+    tenant: Tenant,
+    group: str,
+    resource: str,
+    body: dict[str, Any],
 ) -> None:
     """Checks that no user or ServiceAccount of the tenant can create ``body``, and no user can change such objects."""
     base = f"/apis/{group}/v1" if group else "/api/v1"

@@ -31,7 +31,7 @@ from pytest_k8sha.extension import K8shaError, eventually, nonce
 from pytest_k8sha.systems.haproxy.example.settings import Settings as Member
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Cluster
+    from pytest_k8sha.extension import ConnectedCluster
 
 SERVICE = "pytest_k8sha.systems.haproxy.example.service"
 REQUEST_TIMEOUT = 12.0
@@ -63,7 +63,7 @@ class ExampleEnvironment:
 
     def __init__(
         self,
-        clusters: Mapping[str, Cluster],
+        clusters: Mapping[str, ConnectedCluster],
         folder: Path,
         *,
         gate: Sequence[Mapping[str, Any]] = (),
@@ -218,7 +218,7 @@ class ExampleEnvironment:
         return started
 
     @staticmethod
-    def _delete_namespace(cluster: Cluster, namespace: str) -> None:
+    def _delete_namespace(cluster: ConnectedCluster, namespace: str) -> None:
         # It is in the journal, and `k8sha recover` removes it when the cluster is back.
         with suppress(K8shaError):
             cluster.delete_namespace(namespace, wait=False)

@@ -11,7 +11,7 @@ from pytest_k8sha.extension import Cause, check
 
 if TYPE_CHECKING:
     from pytest_k8sha.experiments.backups.plan import Plan
-    from pytest_k8sha.extension import Cluster, Judge
+    from pytest_k8sha.extension import ConnectedCluster, Judge
 
 _TITLES = {
     "wrong-server-name": "The backups of {object} are not under the configured server name",
@@ -46,7 +46,7 @@ _TITLES = {
         *(Cause(f"postgres-{code}", "loss", title, code=code) for code, title in _TITLES.items()),
     ],
 )
-def check_recovery(cluster: Cluster, restore_plan: Plan, judge: Judge) -> None:
+def check_recovery(cluster: ConnectedCluster, restore_plan: Plan, judge: Judge) -> None:
     """For each backup under `postgres` in the restore plan, barman-cloud or pgBackRest restores the
     newest base backup on this machine. PostgreSQL must then replay the archive to its end, or to
     `target_time`. The data must pass `pg_amcheck`, the plan's `query` and, if it has data checksums,

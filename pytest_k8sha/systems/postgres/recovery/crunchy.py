@@ -10,13 +10,13 @@ from pytest_k8sha.models.backups.objects import ClusterObjects
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.model import ObjectRef
-    from pytest_k8sha.extension import Cluster
+    from pytest_k8sha.extension import ConnectedCluster
 
 GROUP = "postgres-operator.crunchydata.com"
 KIND = "PostgresCluster"
 
 
-def system_id_of(cluster: Cluster, ref: ObjectRef) -> str:
+def system_id_of(cluster: ConnectedCluster, ref: ObjectRef) -> str:
     """Returns PostgreSQL's system identifier. Raises `Inconclusive` if it is unknown, or like `ClusterObjects.list`."""
     for database in ClusterObjects(cluster).list(GROUP, KIND):
         is_source = (database["metadata"]["namespace"], name_of(database)) == (

@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from pytest_k8sha.experiments.backups.plan import Plan
-    from pytest_k8sha.extension import Cluster
+    from pytest_k8sha.extension import ConnectedCluster
 
 _MAX_CLOCK_SKEW = 300.0
 _UNIDENTIFIED = (
@@ -87,7 +87,7 @@ class PostgresBackup:
         return self.plan.needs_cluster
 
     def recover(
-        self, cluster: Cluster | None, check_abort: Callable[[], None]
+        self, cluster: ConnectedCluster | None, check_abort: Callable[[], None]
     ) -> PhysicalRecoveryResult:
         """Recovers and checks the data, and removes it. ``check_abort`` stops that by raising `Inconclusive`."""
         recovery = PostgresRecovery(self.plan)
@@ -129,7 +129,7 @@ class PostgresBackup:
         return PhysicalRecoveryResult([outcome, *findings], restore)
 
     def _read_source(
-        self, cluster: Cluster | None, findings: list[Finding]
+        self, cluster: ConnectedCluster | None, findings: list[Finding]
     ) -> SourceCluster | None:
         """Returns the CloudNativePG Cluster. If the plan has the store, the recovery also works after its loss."""
         if cluster is None or self.plan.ref.kind != "Cluster":
@@ -144,7 +144,7 @@ class PostgresBackup:
             findings.append(Finding.skipped(self._subject("source"), reason))
             return None
 
-    def _crunchy_system_id(self, cluster: Cluster | None, findings: list[Finding]) -> str:
+    def _crunchy_system_id(self, cluster: ConnectedCluster | None, findings: list[Finding]) -> str:
         """Every PostgresCluster has the stanza `db`, so only the identifier shows that a repository is its own."""
         if cluster is None or self.plan.ref.kind != crunchy.KIND:
             return ""

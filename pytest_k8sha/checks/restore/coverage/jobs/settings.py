@@ -24,7 +24,7 @@ from pytest_k8sha.models.backups.objects import is_redacted
 from pytest_k8sha.models.workloads.pod_references import references
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.dependencies.edges import Source
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.models.backups.objects import ClusterObjects
@@ -133,7 +133,7 @@ class JobSettings:
         return " ".join(map(program_of, self.containers))
 
 
-def _config_map_data(cluster: Cluster, namespace: str, name: str) -> dict[str, str]:
+def _config_map_data(cluster: ConnectedCluster, namespace: str, name: str) -> dict[str, str]:
     """Gets each ConfigMap once, because the jobs of a namespace often share a script."""
 
     def read() -> dict[str, str]:
