@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ctypes
 import gc
 import sys
 from collections.abc import Generator
@@ -15,6 +14,11 @@ from pytest_k8sha.plugin.session import KEY
 MANY_OBJECTS = 1_100_000
 """Collecting garbage costs more than it saves in a process with fewer objects. `k8sha check` on a cluster of 90 pods
 reaches about 900,000."""
+
+
+def pytest_load_initial_conftests() -> None:
+    """Collects garbage less often. Imports and parsed documents create many objects, and hardly any cycles."""
+    gc.set_threshold(150_000)
 
 
 @pytest.hookimpl(trylast=True)
@@ -40,10 +44,6 @@ def pytest_runtest_protocol(
                 cluster.snapshot.release()
 
         gc.collect(2 if ends_suite else 1)
-        # glibc keeps freed memory, such as the buffers of responses, until malloc_trim returns it to the system.
-        trim = getattr(ctypes.CDLL(None), "malloc_trim", None)
-        if trim:
-            trim(0)
     return outcome
 
 

@@ -3,18 +3,14 @@
 from __future__ import annotations
 
 import os
-import runpy
-import sys
 import tempfile
-import threading
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import closing
-from functools import partial
 from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core import clock, registry, temporary
+from pytest_k8sha.core import clock, temporary
 from pytest_k8sha.core.errors import UsageError, write_errors
 from pytest_k8sha.core.exit_codes import INTERRUPTED, NOTHING_EVALUATED
 from pytest_k8sha.core.runtime import checks_done, processes
@@ -201,42 +197,9 @@ def run(
             argv,
             env=env,
             stdout_to_stderr=stdout_to_stderr,
-            main=prepare_fork(argv, env) if can_fork(chosen) else None,
             pass_fds=pass_fds,
             meanwhile=meanwhile,
         )
-
-
-def can_fork(chosen: Selection) -> bool:
-    """Whether pytest can run in a fork of this process, which saves importing the same modules again. The libraries of
-    macOS do not support that, and pytest cannot rewrite the assertions of a module that is already imported."""
-    return (
-        sys.platform == "linux"
-        and "pytest" not in sys.modules
-        and chosen.built_in
-        and threading.active_count() == 1
-    )
-
-
-def prepare_fork(argv: Sequence[str], env: Mapping[str, str]) -> Callable[[], None]:
-    """Loads what both processes need, and returns the function that runs a `command_line` in the fork."""
-    from pytest_k8sha.core.catalogue.check_index import bundled_checks
-    from pytest_k8sha.results import merge  # noqa: F401 - the plugin uses much of what it imports
-
-    registry.systems()
-    bundled_checks()
-    return partial(_run_in_fork, argv, env)
-
-
-def _run_in_fork(argv: Sequence[str], env: Mapping[str, str]) -> None:
-    """Does what ``python -m pytest`` would do in a new process."""
-    os.environ.clear()
-    os.environ.update(env)
-    sys.argv[1:] = argv[3:]  # the arguments after "python -m pytest"
-    if not sys.flags.safe_path:
-        sys.path[:1] = [str(Path.cwd())]
-
-    runpy.run_module("pytest", run_name="__main__", alter_sys=True)
 
 
 def environment() -> dict[str, str]:

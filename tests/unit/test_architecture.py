@@ -231,19 +231,13 @@ def test_every_program_dies_with_its_parent():
     assert without_watchdog == watch_their_parent
 
 
-def test_only_the_fork_module_starts_processes_by_other_means():
+def test_no_module_starts_processes_by_other_means():
     standard_library = (
         r"\bos\.(fork|system|popen|spawn|posix_spawn)|multiprocessing|ProcessPool|create_subprocess"
     )
     direct_import = r"processes import [^\n]*\bstart\b"
 
-    assert modules_matching(f"{standard_library}|{direct_import}") == {"core/runtime/fork.py"}
-
-
-def test_only_the_processes_module_imports_the_fork_module():
-    importers = modules_matching(r"k8sha\.core\.runtime\.fork\b|runtime import [^\n]*\bfork\b")
-
-    assert importers == {"core/runtime/processes.py"}
+    assert not modules_matching(f"{standard_library}|{direct_import}")
 
 
 def test_one_module_replaces_files_atomically():

@@ -146,9 +146,6 @@ def admit_url(url: str) -> None:
 
 def admit_program(argv: Sequence[str | Path]) -> None:
     """Raises `ConnectionDisabled` for a program that may connect to something else."""
-    if not argv:  # a fork of this process, which inherits the hook
-        return
-
     program, *arguments = map(str, argv)
     name = Path(program).name
 

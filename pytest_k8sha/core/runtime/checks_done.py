@@ -29,12 +29,7 @@ class Listener:
         self._of_pytest.close()  # otherwise the end of pytest would not close the connection
         with self._own:
             if self._own.recv(1):
-                try:
-                    action()
-                finally:
-                    # A forked pytest has this socket too, so closing it here would not be noticed.
-                    with suppress(OSError):
-                        self._own.shutdown(socket.SHUT_RDWR)
+                action()
 
     def close(self) -> None:
         self._own.close()

@@ -9,14 +9,13 @@ import subprocess  # noqa: TID251 - this is the one place
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import clock, commands
 from pytest_k8sha.core.errors import ProgramFailed, ProgramUnavailable
 from pytest_k8sha.core.network import api_only
-from pytest_k8sha.core.runtime import fork, preexec, signals
+from pytest_k8sha.core.runtime import preexec, signals
 from pytest_k8sha.core.runtime.signal_forwarding import SignalForwarder
 
 if TYPE_CHECKING:
@@ -193,15 +192,14 @@ class Watchdog:
                 start_new_session=True,
             )
 
-        self.pipe = self._shell.stdin if self._shell else None
+        self._pipe = self._shell.stdin if self._shell else None
 
-    def watch(self, pid: int) -> ProcessId:
-        """Tells the watchdog which program to kill, and returns that program's identity."""
+    def watch(self, pid: int) -> None:
+        """Tells the watchdog which program to kill."""
         program = ProcessId.of(pid) or ProcessId(pid, 0.0)
-        if self.pipe:
+        if self._pipe:
             with contextlib.suppress(OSError):
-                self.pipe.write(f"{program.pid} {program.created!r}\n".encode())
-        return program
+                self._pipe.write(f"{program.pid} {program.created!r}\n".encode())
 
     def close(self) -> None:
         """Ends the watchdog, and leaves the program alone."""
@@ -444,7 +442,6 @@ def interactive(
     env: Mapping[str, str] | None = None,
     cwd: Path | None = None,
     stdout_to_stderr: bool = False,
-    main: Callable[[], None] | None = None,
     pass_fds: Sequence[int] = (),
     meanwhile: Callable[[], None] = lambda: None,
 ) -> tuple[int, bool]:
@@ -453,35 +450,27 @@ def interactive(
     A Ctrl-C reaches the program as well, and SIGTERM and SIGHUP are passed on; this waits for its end, so that its
     teardown is not cut short. A SIGINT that no terminal sent may have reached this process alone, as from a CI server:
     the program gets a SIGTERM `LATE` seconds after it, which does nothing to one that is ending already.
-    With ``stdout_to_stderr`` the program's standard output goes to ours for errors. With ``main``, a fork of this
-    process calls that function instead. The program inherits the open files ``pass_fds``. ``meanwhile`` is called
-    while it runs; an error of that function is raised only after the program has ended.
+    With ``stdout_to_stderr`` the program's standard output goes to ours for errors. The program inherits the open
+    files ``pass_fds``. ``meanwhile`` is called while it runs; an error of that function is raised only after the
+    program has ended.
     """
     api_only.admit_program(argv)
     stdout = sys.stderr.fileno() if stdout_to_stderr else None
 
     # The handlers come first: the program can be running, and be interrupted, before its pid is known here.
     with contextlib.closing(Watchdog()) as watchdog, SignalForwarder(LATE) as forwarder:
-        wait: Callable[[], int]
-        if main is None:
-            popen = subprocess.Popen(
-                [str(argument) for argument in argv],
-                env=env,
-                cwd=cwd,
-                stdout=stdout,
-                pass_fds=tuple(pass_fds),
-            )
-            watchdog.watch(popen.pid)
-            forwarder.forward_to(popen.send_signal)
-            wait = popen.wait
-        else:
-            child_main = partial(forwarder.run_in_fork, main)
-            pid = fork.start(child_main, stdout=stdout or 1, close=watchdog.pipe)
-            forwarder.forward_to(watchdog.watch(pid).signal)
-            wait = partial(fork.wait, pid)
+        popen = subprocess.Popen(
+            [str(argument) for argument in argv],
+            env=env,
+            cwd=cwd,
+            stdout=stdout,
+            pass_fds=tuple(pass_fds),
+        )
+        watchdog.watch(popen.pid)
+        forwarder.forward_to(popen.send_signal)
 
         try:
             meanwhile()
         finally:
-            code = wait()
+            code = popen.wait()
         return code, forwarder.interrupted

@@ -33,26 +33,18 @@ class SignalForwarder:
         return self
 
     def __exit__(self, *_: object) -> None:
-        self._restore_handlers()
-
-    def forward_to(self, send: Callable[[int], object]) -> None:
-        """Sends the signals that have arrived so far to the program, and all later ones."""
-        self._send = send
-        while self._pending:
-            self._forward(send, self._pending.pop(0))
-
-    def run_in_fork(self, main: Callable[[], None]) -> None:
-        """Calls ``main`` with the earlier handlers, in a child that has inherited those of the block."""
-        self._restore_handlers()
-        main()
-
-    def _restore_handlers(self) -> None:
         for number, handler in self._earlier_handlers.items():
             signal.signal(number, handler)
 
         # No program received these, so they are meant for this process.
         for number in self._pending:
             signal.raise_signal(number)
+
+    def forward_to(self, send: Callable[[int], object]) -> None:
+        """Sends the signals that have arrived so far to the program, and all later ones."""
+        self._send = send
+        while self._pending:
+            self._forward(send, self._pending.pop(0))
 
     def _handle(self, number: int, _: object) -> None:
         self.interrupted = True

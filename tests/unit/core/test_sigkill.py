@@ -63,7 +63,6 @@ def running(code):
         "run(argv, timeout=120, die_with_parent=True)",
         "run(argv, timeout=120, whole=True)",
         "interactive(argv)",
-        "interactive([], main=lambda: exec(argv[2], {}))",
         "start(argv, die_with_parent=True); signal.pause()",
         "start(argv, die_with_parent=True, detached=True); signal.pause()",
     ],

@@ -65,23 +65,17 @@ except KeyboardInterrupt:
     sys.exit(130)
 """
 
-NEW_PROCESS_AND_FORK = [
-    "[sys.executable, 'program']",
-    "[], main=lambda: exec(open('program').read(), {})",
-]
-
 SIGNALLED_AT_START = """
 import signal
 watch = processes.Watchdog.watch
 
 def watch_after_signal(watchdog, pid):
-    program = watch(watchdog, pid)
+    watch(watchdog, pid)
     until("begun")
     signal.raise_signal({number})
-    return program
 
 processes.Watchdog.watch = watch_after_signal
-code, interrupted = processes.interactive({call})
+code, interrupted = processes.interactive([sys.executable, 'program'])
 sys.exit(0 if interrupted and Path("undone").exists() else 1)
 """
 
@@ -194,9 +188,8 @@ def test_helpers_are_out_of_reach_of_the_terminal(tmp_path: Path, send: signal.S
 
 @pytest.mark.parametrize("number", ALL)
 @pytest.mark.parametrize("reach", [os.kill, os.killpg])
-@pytest.mark.parametrize("call", NEW_PROCESS_AND_FORK)
 def test_a_signalled_parent_lets_its_program_end(
-    tmp_path: Path, number: signal.Signals, reach: Callable[[int, int], None], call: str
+    tmp_path: Path, number: signal.Signals, reach: Callable[[int, int], None]
 ) -> None:
     """Whether the signal goes to the one that waits or, as when a terminal is closed, to both: the program takes back
     what it began, and its code is returned."""
@@ -207,7 +200,8 @@ def test_a_signalled_parent_lets_its_program_end(
     (tmp_path / "program").write_text(HEAD + ending)
     with heeding(signal.SIGHUP):
         child = Child(
-            tmp_path, f"code, told = processes.interactive({call})\nsys.exit(code + told)"
+            tmp_path,
+            "code, told = processes.interactive([sys.executable, 'program'])\nsys.exit(code + told)",
         )
     child.reaches("begun")
     reach(child.program.pid, number)
@@ -219,13 +213,12 @@ def test_a_signalled_parent_lets_its_program_end(
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
-@pytest.mark.parametrize("call", NEW_PROCESS_AND_FORK)
-def test_a_signal_during_the_start_of_a_program_is_forwarded(tmp_path, number, call):
+def test_a_signal_during_the_start_of_a_program_is_forwarded(tmp_path, number):
     """On a busy machine, the program can run for a while before its parent continues."""
     (tmp_path / "program").write_text(HEAD + BEGINS)
     (tmp_path / "let-go").touch()
 
-    child = Child(tmp_path, SIGNALLED_AT_START.format(number=int(number), call=call))
+    child = Child(tmp_path, SIGNALLED_AT_START.format(number=int(number)))
 
     assert child.ends() == 0, child.log.read_text()
 
