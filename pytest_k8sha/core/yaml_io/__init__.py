@@ -18,14 +18,20 @@ from typing import TYPE_CHECKING, Any
 import yaml
 
 from pytest_k8sha.core.kubernetes import yaml_scalars
-from pytest_k8sha.core.yaml_io.parser import InvalidYaml, YamlLimitExceeded, events
+from pytest_k8sha.core.yaml_io.parser import InvalidYaml, YamlLimitExceeded, events, parse_with
 from pytest_k8sha.core.yaml_io.tree import compose, compose_all
 from pytest_k8sha.core.yaml_io.values import Builder, Scalars
 
 if TYPE_CHECKING:
     from ruamel.yaml import YAML
+    from yaml import SafeDumper as _FastDumper
+    from yaml import SafeLoader as FastLoader
+else:
+    FastLoader = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
+    _FastDumper = getattr(yaml, "CSafeDumper", yaml.SafeDumper)
 
 __all__ = [
+    "FastLoader",
     "InvalidYaml",
     "YamlLimitExceeded",
     "compose",
@@ -62,10 +68,10 @@ def is_blank(text: str) -> bool:
 
 def load_all(text: str, *, scalars: Scalars = "kubernetes") -> list[Any]:
     """The documents of a text. Dates stay strings, as in Kubernetes. Raises `InvalidYaml`."""
-    return Builder(scalars).build(events(text))
+    return parse_with(Builder(scalars).build, text)
 
 
-class _Dumper(yaml.CSafeDumper):
+class _Dumper(_FastDumper):
     """Also quotes the strings that only kubectl would read as another type, such as ``y`` and ``1234e56``."""
 
     def resolve(self, kind: Any, value: Any, implicit: Any) -> Any:

@@ -9,7 +9,7 @@ from typing import Any
 
 from pytest_k8sha.core import limits, text_files
 from pytest_k8sha.core.errors import FileProblem, FileProblems
-from pytest_k8sha.core.yaml_io.parser import InvalidYaml, events
+from pytest_k8sha.core.yaml_io.parser import InvalidYaml, parse_with
 from pytest_k8sha.core.yaml_io.values import Builder, Lines, Scalars
 
 Field = tuple[Any, ...]
@@ -80,7 +80,7 @@ def parse(
         if len(text) > limits.FILE_SIZE:
             errors.append(FileProblem(path, 0, "", limits.too_large(limits.FILE_SIZE)))
         else:
-            builder.build(events(text))
+            parse_with(builder.build, text)
     except InvalidYaml as error:
         errors.append(FileProblem(path, error.line, "", error.message))
         if builder.documents and isinstance(builder.documents[-1], str):

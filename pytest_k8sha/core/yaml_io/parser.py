@@ -1,15 +1,14 @@
 """Parses YAML into events within the limits of `pytest_k8sha.core.limits`, with errors that never quote the text.
 
-All YAML readers build on `events`, and so on libyaml. PyYAML's composers are not used: that of libyaml overflows the C
-stack on deep nesting, and both reject an anchor that is defined twice, which is valid YAML.
+All YAML readers build on `events`. PyYAML's composers are not used: that of libyaml overflows the C stack on deep
+nesting, and both reject an anchor that is defined twice, which is valid YAML.
 """
 
 from __future__ import annotations
 
-import json
 import re
 import unicodedata
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any
 
 import yaml
@@ -28,17 +27,20 @@ from pytest_k8sha.core import limits
 QUOTE_IT = "if this is a string, put it in quotes"
 INVALID_MERGE = "expected a mapping or list of mappings for merging"
 
-_HINTS = {
-    "found character that cannot start any token": f"found a character that cannot start a value; {QUOTE_IT}",
-    "found unknown escape character": "found an unknown escape sequence in double quotes; use single quotes",
-    "found invalid Unicode character escape code": "found an invalid escape sequence; write the character itself",
-    "found undefined tag handle": f"found an invalid tag; {QUOTE_IT}",
-    "found unexpected ':'": "found a colon without a space after it; add one, or put the string in quotes",
+_FAST_PARSER = getattr(yaml, "CBaseLoader", yaml.BaseLoader)
+_RETRY_UP_TO = 256 * 1024
+"""Characters. PyYAML's own parser needs several seconds per megabyte."""
+_ONLY_LIBYAML_REJECTS = ("found unexpected ':'", "found invalid Unicode character escape code")
+"""After these errors, a text of any size is parsed again."""
+
+_REWORDED = {
+    r"found character '\\t' that cannot start any token": "found a tab; indent with spaces",
+    r"found character .*that cannot start any token": f"found a character that cannot start a value; {QUOTE_IT}",
+    r"found unknown escape character.*": "found an unknown escape sequence in double quotes; use single quotes",
+    r"(found undefined|duplicate) tag handle.*|.*codec can't decode.*": f"found an invalid tag; {QUOTE_IT}",
+    r"(.*), but found (?!'<[a-z ]+>').*": r"\1",
 }
-"""Clearer words for messages of libyaml, none of which quotes the text."""
-_JSON_START = re.compile(r"\s*[{\[]")
-_JSON_STRING = re.compile(r'"(?:[^"\\\n]|\\.)*+"')
-_SURROGATE_PAIR = re.compile(r"\\u[dD][89abAB][0-9a-fA-F]{2}\\u[dD][c-fC-F][0-9a-fA-F]{2}")
+"""The messages in which PyYAML quotes the text, which may be a password."""
 _ODD_CHARACTER = re.compile("[\u00a0\u2000-\u200b\u202f\u2060\u3000\ufeff\uff1a]")
 """Spaces and a colon that look like the ASCII ones, but are ordinary letters to YAML."""
 _ODD_SYNTAX = re.compile(rf"^[ -]*(?:[\w./-]+:?)?(?P<odd>{_ODD_CHARACTER.pattern})")
@@ -69,10 +71,40 @@ class YamlLimitExceeded(InvalidYaml):
         return str(self.problem)
 
 
-def events(text: str) -> Iterator[Any]:
+class _SyntaxError(InvalidYaml):
+    """The parser rejects the text."""
+
+
+def parse_with[Result](build: Callable[[Iterator[Any]], Result], text: str) -> Result:
+    """Calls ``build`` with the events of the text. Raises `InvalidYaml`.
+
+    libyaml rejects a few texts that PyYAML's own parser accepts, such as some colons between braces. For these,
+    ``build`` is called a second time.
+    """
+    try:
+        return build(events(text))
+    except _SyntaxError as error:
+        if len(text) > _RETRY_UP_TO and error.problem not in _ONLY_LIBYAML_REJECTS:
+            raise
+    return build(map(_join_surrogates, events(text, yaml.BaseLoader)))
+
+
+def _join_surrogates(event: Any) -> Any:
+    """JSON writes an emoji as two escapes, which PyYAML leaves as two invalid characters."""
+    if type(event) is ScalarEvent and not event.value.isascii():
+        try:
+            event.value = event.value.encode("utf-16", "surrogatepass").decode("utf-16")
+        except UnicodeDecodeError:
+            raise InvalidYaml(
+                "found an escape sequence for half a character", event.start_mark
+            ) from None
+    return event
+
+
+def events(text: str, parser_type: Any = _FAST_PARSER) -> Iterator[Any]:
     """PyYAML's events for a text. Each alias refers to a complete, earlier node. Raises `InvalidYaml`."""
     try:
-        yield from _limited(unchecked_events(text))
+        yield from _limited(iter(parser_type(text).get_event, None))
     except InvalidYaml:
         raise
     except (yaml.YAMLError, ValueError, OverflowError) as error:
@@ -80,17 +112,9 @@ def events(text: str) -> Iterator[Any]:
 
 
 def unchecked_events(text: str) -> Iterator[Any]:
-    """Like `events`, but faster, for a caller that limits the depth itself and expands no alias. It raises the errors
-    of PyYAML, which may quote the text, so do not show them."""
-    if _JSON_START.match(text) and _SURROGATE_PAIR.search(text):
-        text = _JSON_STRING.sub(_without_surrogates, text)
-    return iter(yaml.CBaseLoader(text).get_event, None)
-
-
-def _without_surrogates(string: re.Match[str]) -> str:
-    """JSON escapes an emoji in two halves, which YAML does not allow. Spaces after the string keep the columns."""
-    decoded = _SURROGATE_PAIR.sub(lambda pair: json.loads(f'"{pair[0]}"'), string[0])
-    return decoded.ljust(len(string[0]))
+    """Like `events`, but faster, for a caller that limits the depth itself and expands no alias. Its errors may quote
+    the text, so do not show them."""
+    return iter(_FAST_PARSER(text).get_event, None)
 
 
 def _limited(source: Iterator[Any]) -> Iterator[Any]:
@@ -190,10 +214,12 @@ def _syntax_error(error: Exception, text: str) -> InvalidYaml:
     if "maximum nesting depth" in problem:
         return YamlLimitExceeded(limits.NESTED_TOO_DEEPLY, mark)
 
-    if text[mark.index : mark.index + 1] == "\t":
-        return InvalidYaml("found a tab; indent with spaces", mark)
+    for pattern, replacement in _REWORDED.items():
+        match = re.fullmatch(pattern, problem)
+        if match:
+            problem = match.expand(replacement)
+            break
 
-    problem = _HINTS.get(problem, problem)
     context = getattr(error, "context_mark", None) or mark
     # The parser notices such a character up to one key later.
     first = max(0, mark.line - 20, min(context.line, mark.line - 1))
@@ -204,8 +230,8 @@ def _syntax_error(error: Exception, text: str) -> InvalidYaml:
             match = _ODD_SYNTAX.match(line)
             if match:
                 problem = f"{odd_character(match['odd'])} ({problem})"
-                return InvalidYaml(problem, _mark(number, match.start("odd")))
-    return InvalidYaml(problem, mark)
+                return _SyntaxError(problem, _mark(number, match.start("odd")))
+    return _SyntaxError(problem, mark)
 
 
 def odd_character(text: str) -> str:

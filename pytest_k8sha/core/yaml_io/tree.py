@@ -5,6 +5,7 @@ Scalars and keys are read as kubectl reads them: see `pytest_k8sha.core.kubernet
 
 from __future__ import annotations
 
+import re
 from collections import deque
 from collections.abc import Iterator
 from contextlib import suppress
@@ -30,11 +31,14 @@ from pytest_k8sha.core.yaml_io.parser import (
     InvalidYaml,
     YamlLimitExceeded,
     events,
+    parse_with,
     unchecked_events,
 )
 
 Span = tuple[int, int, int, int]
 
+_SURROGATE_PAIR = re.compile(r"\\u[dD][89abAB][0-9a-fA-F]{2}\\u[dD][c-fC-F][0-9a-fA-F]{2}")
+"""How JSON escapes an emoji. YAML has no such escape."""
 _KEY_IN_FIELD = 320
 """The characters of a key that a field's name repeats: enough for the longest label key."""
 _new = object.__new__
@@ -201,16 +205,20 @@ def parse(text: str, *, manifest: bool = True) -> tuple[list[Document], list[Mis
     Pass ``manifest=False`` for a file that is not converted to JSON, such as the configuration of Prometheus. Its keys
     stay as they are written, a merge key replaces none of them, and no value is invalid.
     """
+    if "\\u" in text and text.lstrip().startswith("{"):
+        # The replacement is equally long, so columns stay the same.
+        text = _SURROGATE_PAIR.sub(r"\\ufffd\\ufffd", text)
+
     builder = _Builder(manifest=manifest, expands_aliases=False)
     try:
-        # Try without the limits on aliases first, which is faster: few texts have an alias or an error.
+        # Try the fast parser first: few texts have an alias or an error.
         with suppress(yaml.YAMLError, ValueError, OverflowError):
             builder.build(unchecked_events(text))
             return builder.documents, builder.mistakes
         builder = _Builder(manifest=manifest)
         if "&" in text and "*" in text and len(text) < limits.MIB:
             _check_limits(text)
-        builder.build(events(text))
+        parse_with(builder.build, text)
     except InvalidYaml as error:
         builder.mistakes.append(Mistake(error.line, error.column, error.message, fatal=True))
         return builder.documents, builder.mistakes
@@ -230,7 +238,7 @@ def compose(text: str, *, manifest: bool = True) -> Node | None:
 def compose_all(text: str, *, manifest: bool = True) -> list[Node]:
     """Returns the root of each document. Raises `InvalidYaml` for a fatal error of `parse`, and ignores the others."""
     builder = _Builder(manifest=manifest)
-    builder.build(events(text))
+    parse_with(builder.build, text)
     return [document.root for document in builder.documents]
 
 
@@ -259,6 +267,8 @@ class _Builder:
         self._events: Iterator[Any] = iter(())
 
     def build(self, events: Iterator[Any]) -> None:
+        self.documents = []
+        self.mistakes = []
         self._events = events
         for event in events:
             if type(event) is DocumentStartEvent:

@@ -77,6 +77,11 @@ class Builder:
 
     def build(self, events: Iterator[Any]) -> list[Any]:
         """The documents. Raises `InvalidYaml`."""
+        self.documents = []
+        self.lines = Lines()
+        self.duplicates = []
+        self._written.clear()
+        self._plain_numbers.clear()
         for event in events:
             if type(event) is DocumentStartEvent:
                 self.documents.append(self._value(next(events), events))

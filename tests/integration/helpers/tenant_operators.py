@@ -22,6 +22,7 @@ from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.local.certs import Authority, write
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.clusters.spec import TenantSpec
+from pytest_k8sha.core import yaml_io
 from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.model import Run, nonce
 from pytest_k8sha.core.runtime import processes
@@ -156,7 +157,9 @@ def _hook(
 def _install(rig: Rig, name: str, schemaless: Sequence[tuple[str, str]] = ()) -> str:
     """Installs the CRDs and the namespace of an operator, and returns the CA bundle of its serving certificate."""
     crds = [
-        crd for crd in yaml.load_all(data(f"crds/{name}.yaml").read_text(), yaml.CSafeLoader) if crd
+        crd
+        for crd in yaml.load_all(data(f"crds/{name}.yaml").read_text(), yaml_io.FastLoader)
+        if crd
     ]
     for kind, scope in schemaless:
         group, plural = (

@@ -17,7 +17,7 @@ from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.kind.engine import Engine
 from pytest_k8sha.clusters.providers.local.certs import Authority
-from pytest_k8sha.core import clock
+from pytest_k8sha.core import clock, yaml_io
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.experiments.connections.probing import probe_pods
 from pytest_k8sha.systems.istio import SYSTEM
@@ -72,7 +72,7 @@ def installation(cluster: Cluster) -> list[dict[str, Any]]:
 def install(clusters: list[Cluster]) -> None:
     """Installs a primary in each cluster, with one root certificate, and joins them on one network."""
     crds = [
-        crd for crd in yaml.load_all(data("crds/istio.yaml").read_text(), yaml.CSafeLoader) if crd
+        crd for crd in yaml.load_all(data("crds/istio.yaml").read_text(), yaml_io.FastLoader) if crd
     ]
     root = Authority.create("mesh").pair
     files = {

@@ -17,6 +17,7 @@ from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.clusters.providers.kind.engine import Engine
 from pytest_k8sha.clusters.providers.local.certs import Authority
+from pytest_k8sha.core import yaml_io
 from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.objects import Object, name_of
 from pytest_k8sha.core.model import nonce
@@ -119,7 +120,7 @@ def rendered(cluster: Cluster, chart: str, values: Object, home: str = ROOT) -> 
     output = processes.run(
         ["helm", "template", "linkerd", charts() / chart, *options], timeout=120
     ).stdout
-    return [obj for obj in yaml.load_all(output, yaml.CSafeLoader) if obj]
+    return [obj for obj in yaml.load_all(output, yaml_io.FastLoader) if obj]
 
 
 def namespace(name: str, **metadata: Any) -> Object:

@@ -9,9 +9,8 @@ from pathlib import Path
 from unittest.mock import Mock
 
 import pytest
-import yaml
 
-from pytest_k8sha.core.yaml_io import tree
+from pytest_k8sha.core.yaml_io import parser, tree
 from pytest_k8sha.lint.for_systems.system_rules import LINT_RULES, LintRules, terms_of
 
 PLAIN = """
@@ -84,8 +83,8 @@ def test_a_folder_of_plain_manifests_imports_nothing_for_threads_programs_or_has
 def test_a_script_with_the_signs_of_an_anchor_and_an_alias_is_parsed_once(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    parsers = Mock(wraps=yaml.CBaseLoader)
-    monkeypatch.setattr(yaml, "CBaseLoader", parsers)
+    parsers = Mock(wraps=parser._FAST_PARSER)
+    monkeypatch.setattr(parser, "_FAST_PARSER", parsers)
     documents, mistakes = tree.parse("command: cd /data && rm *.tmp")
     assert (documents[0].root.plain(), mistakes) == ({"command": "cd /data && rm *.tmp"}, [])
     assert parsers.call_count == 1

@@ -13,6 +13,7 @@ import yaml
 
 from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
+from pytest_k8sha.core import yaml_io
 from pytest_k8sha.core.model import Run
 from pytest_k8sha.results import load
 from pytest_k8sha.results.model import Result
@@ -29,11 +30,11 @@ class Lab:
 
     def apply(self, text: str) -> list[dict[str, Any]]:
         """Applies the documents of a YAML text, and returns the objects."""
-        return self.cluster.apply([obj for obj in yaml.load_all(text, yaml.CSafeLoader) if obj])
+        return self.cluster.apply([obj for obj in yaml.load_all(text, yaml_io.FastLoader) if obj])
 
     def install_crds(self, system: str, *kinds: str) -> None:
         """Installs the real CRDs of a system, such as ``keda``: those of ``kinds``, or all."""
-        crds = yaml.load_all(data(f"crds/{system}.yaml").read_text(), yaml.CSafeLoader)
+        crds = yaml.load_all(data(f"crds/{system}.yaml").read_text(), yaml_io.FastLoader)
         selected = [
             crd for crd in crds if crd and (not kinds or crd["spec"]["names"]["kind"] in kinds)
         ]

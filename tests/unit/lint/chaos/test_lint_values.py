@@ -14,7 +14,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from pytest_k8sha.clusters.kube import cron
+from pytest_k8sha.core import yaml_io
 from pytest_k8sha.core.kubernetes import go_durations, yaml_scalars
+from pytest_k8sha.core.yaml_io import tree
 from pytest_k8sha.experiments.faults.chaos_mesh import value_formats
 from pytest_k8sha.lint.chaos.chaos_mesh import path_patterns
 from pytest_k8sha.lint.chaos.chaos_mesh.schemas import bundled
@@ -280,10 +282,18 @@ def test_hostile_yaml_ends(text: str) -> None:
     assert Linter().text(text, "x.yaml")
 
 
-def test_a_finding_has_its_line_and_column() -> None:
+def test_without_libyaml_the_places_are_the_same(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The parser in Python gives the same findings at the same places."""
     text = "apiVersion: chaos-mesh.org/v1alpha1\nkind: PodChaos\nmetadata: {name: é}\nspec:\n  action: [a,\n   b: c]\n"
-    findings = [str(f) for f in Linter().text(text, "x.yaml")]
-    assert re.search(r":3:18: .*CHL-004", "\n".join(findings))
+    fast = [str(f) for f in Linter().text(text, "x.yaml")]
+    monkeypatch.setattr(
+        tree, "unchecked_events", lambda text: yaml_io.events(text, yaml.BaseLoader)
+    )
+    monkeypatch.setattr(
+        tree, "parse_with", lambda build, text: build(yaml_io.events(text, yaml.BaseLoader))
+    )
+    assert [str(f) for f in Linter().text(text, "x.yaml")] == fast
+    assert re.search(r":3:18: .*CHL-004", "\n".join(fast))
 
 
 ODD = (None, True, 0, -1, "", "x", [], ["x"], [None], [[]], [{}], {}, {"a": "b"}, {"a": None})
