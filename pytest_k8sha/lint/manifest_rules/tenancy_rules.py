@@ -190,7 +190,7 @@ def unused_policies(applied: ManifestSet) -> Iterator[Finding]:
         return  # importing their model takes longer than linting most folders
 
     from pytest_k8sha.models.network import policy
-    from pytest_k8sha.models.network.reachability import unused
+    from pytest_k8sha.models.network.evaluate import unused
 
     policies = []
     for manifest in manifests:
@@ -224,8 +224,7 @@ def unused_policies(applied: ManifestSet) -> Iterator[Finding]:
 
 def _pods(applied: ManifestSet) -> dict[str, list[Pod]]:
     """Returns one pod for each template, by namespace. Their addresses are not known yet."""
-    from pytest_k8sha.models.network.endpoints import Namespace, Pod
-    from pytest_k8sha.models.network.policy_gaps import OUTSIDE
+    from pytest_k8sha.models.network.endpoints import OUTSIDE, Namespace, Pod
 
     templates: list[Object] = [
         {"metadata": {"name": w.name, "namespace": w.namespace, "labels": w.labels}, "spec": w.pod}

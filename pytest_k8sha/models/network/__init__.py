@@ -10,10 +10,10 @@ steps, and places them among those of Kubernetes.
 **How a question is answered.** A *resolver* (`resolvers`, `pod_facts`) fills in what is known, which leaves a smaller
 condition. If both ends and the port are known, only true or false is left: that is `evaluate`. To find what one tenant
 reaches of another, ports are cut into ranges that all rules treat alike, and each running pod is evaluated. The tenant
-can also create a pod with any labels. `reachability` tries the labels that the rules name (`policy_gaps`). With the
-policies of add-ons, the service account and the mesh matter too, and parts of a policy can be unknown, so
-`addon_reachability` solves the remaining condition (`witness`). `tenant_connections` reads a cluster and gives the
-answer. Policies that no enforcer understands (`unevaluated`) make it inconclusive where they apply.
+can also create a pod with any labels and service account, inside or outside a mesh, and parts of a policy can be
+unknown. So `reachability` solves the remaining condition (`witness`), and returns `openings`. `tenant_connections`
+reads a cluster and gives the answer. Policies that no enforcer understands (`unevaluated`) make it inconclusive where
+they apply. `sample_connections` chooses single connections to compare with probes, also from outside the cluster.
 
 **What the network does.** `probing` sends packets between probe pods. The checks that compare the results with the
 policies are in `checks.tenancy.network_isolation`.

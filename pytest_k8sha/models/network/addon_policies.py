@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.models.network.cluster_view import ClusterView
     from pytest_k8sha.models.network.endpoints import Pod
-    from pytest_k8sha.models.network.reachability import Workload
+    from pytest_k8sha.models.network.openings import Workload
 
 UNFILTERED = (
     "the mesh does not filter health checks, the proxy's own ports, UDP or SCTP; of these, only the UDP and SCTP ports "

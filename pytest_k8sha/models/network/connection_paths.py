@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import reduce
 from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.models.network import witness
@@ -49,6 +50,20 @@ class Stage(NamedTuple):
         all_allow = all_of(conditions)
         some_allow = all_of([doubt, any_of(conditions)])
         return any_of([all_allow, some_allow])
+
+    @property
+    def is_constant(self) -> bool:
+        """Whether the stage decides the same for every connection."""
+        return all(isinstance(step.when, bool) for steps in self.variants for step in steps)
+
+    def all_allowing(self, values: Witness, *resolvers: Resolver) -> Iterator[OrderedRule]:
+        """Yields each step that matches a connection, up to the first that denies it."""
+        for step in self.variants[0]:
+            if not _holds(reduce(assign, resolvers, step.when), values):
+                continue
+            if step.action != "allow":
+                return
+            yield step
 
     def allowing(self, values: Witness, *resolvers: Resolver) -> OrderedRule:
         """Returns the step that allows a connection. The connection must be certain to pass."""

@@ -18,6 +18,9 @@ TCP = "TCP"
 UDP = "UDP"
 SCTP = "SCTP"
 
+OUTSIDE = "192.0.2.10"
+"""An address in TEST-NET-1 (RFC 5737), which represents a peer outside the cluster."""
+
 
 @dataclass(frozen=True)
 class Namespace:

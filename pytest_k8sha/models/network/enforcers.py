@@ -12,8 +12,8 @@ from pytest_k8sha.models.network.conditions import Comparison, Condition, Unknow
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.models.network.kubernetes_steps import KubernetesPolicies
+    from pytest_k8sha.models.network.openings import Workload
     from pytest_k8sha.models.network.policy import Direction
-    from pytest_k8sha.models.network.reachability import Workload
     from pytest_k8sha.models.network.steps import Steps
 
 MALFORMED = (ValueError, TypeError, KeyError, AttributeError)

@@ -6,14 +6,18 @@ connection need no rule. `kubernetes_steps` defines how each direction decides.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.models.network import resolvers
-from pytest_k8sha.models.network.conditions import Condition, ends
+from pytest_k8sha.models.network.conditions import (
+    assign,
+    ends,
+    port_segments,
+)
 from pytest_k8sha.models.network.endpoints import TCP, Address, Namespace, Place, Pod
 from pytest_k8sha.models.network.kubernetes_steps import (
     CompiledPolicy,
@@ -21,19 +25,20 @@ from pytest_k8sha.models.network.kubernetes_steps import (
     PeerKind,
     TierName,
     admin_steps,
-    flatten,
     kind_of_peer,
     not_isolated,
     peer_matches,
     port_matches,
+    ports_match,
     rule_steps,
 )
 from pytest_k8sha.models.network.resolvers import Connection
-from pytest_k8sha.models.network.steps import OrderedRule, Steps, allowed, assign_steps
+from pytest_k8sha.models.network.steps import OrderedRule, Steps, assign_steps
 
 if TYPE_CHECKING:
     from pytest_k8sha.models.network.admin import Action, AdminPolicy, AdminRule
     from pytest_k8sha.models.network.policy import Direction, Peer, Policy, Port, Rule
+    from pytest_k8sha.models.network.port_ranges import PortRange
 
 ITSELF = "a pod always reaches itself"
 OWN_NODE = "NetworkPolicies need not apply between a pod and its own node"
@@ -100,7 +105,6 @@ class Evaluator:
         self._admin = list(admin)
         self._ip_blocks = ip_blocks
         self._compiled: dict[tuple[Namespace, Direction, PeerKind], _Compiled] = {}
-        self._conditions: dict[tuple[Namespace, Direction], Condition] = {}
 
     def policies_of(self, namespace: str) -> list[Policy]:
         return self._by_namespace.get(namespace, [])
@@ -138,13 +142,36 @@ class Evaluator:
 
         return Side(direction, allowed=True, isolated=False, by=())
 
-    def condition(self, namespace: Namespace, direction: Direction) -> Condition:
-        """Returns when one direction allows a connection between a pod of this namespace and another pod."""
-        key = namespace, direction
-        if key not in self._conditions:
-            tiers = self._compile(namespace, direction, "pod").tiers
-            self._conditions[key] = allowed(flatten(tiers.values()))
-        return self._conditions[key]
+    def open_ports(self, source: Pod, target: Pod) -> list[PortRange]:
+        """Returns the ports that the source reaches at any address of the target, cut where a rule begins or ends."""
+        addresses = ends_by_family(source, target)
+        return [
+            ports
+            for ports in self.segments(source.namespace, target)
+            if any(self.evaluate(*pair, ports.protocol, ports.start) for pair in addresses)
+        ]
+
+    def segments(self, source: Namespace, target: Pod) -> list[PortRange]:
+        """Returns the port ranges of a pod within which all rules between it and a namespace behave the same."""
+        rules: list[Rule | AdminRule] = []
+        for policy in self.policies_of(source.name):
+            rules += policy.rules("Egress")
+        for policy in self.policies_of(target.namespace.name):
+            rules += policy.rules("Ingress")
+        for admin_policy in self._admin:
+            rules += admin_policy.spec.every_rule
+
+        of_target = resolvers.of_pod("target", target)
+        return port_segments(assign(ports_match(rule), of_target) for rule in rules)
+
+    def steps(self, direction: Direction, subject: Place, peer: Place) -> Steps:
+        """Returns the steps that decide one direction at ``subject``, with nothing filled in."""
+        if not isinstance(subject, Pod) or subject.host_network:
+            return (not_isolated(direction),)
+
+        kubernetes = KubernetesPolicies(self.policies_of, self._admin, kind_of_peer(peer))
+        policies = kubernetes.network_policies(subject.namespace.name, direction, self._ip_blocks)
+        return kubernetes.steps(direction, policies)
 
     def _compile(self, namespace: Namespace, direction: Direction, kind: PeerKind) -> _Compiled:
         key = namespace, direction, kind
@@ -164,6 +191,16 @@ class Evaluator:
 
         self._compiled[key] = _Compiled(policies, tiers)
         return self._compiled[key]
+
+
+def ends_by_family(source: Pod, target: Pod) -> list[tuple[Pod, Pod]]:
+    """Returns both pods for each address of the target. The source uses its address of that IP family, if any."""
+    by_version = {resolvers.parse_address(ip).version: ip for ip in source.ips}
+    pairs = []
+    for address in target.ips or (target.ip,):
+        version = resolvers.parse_address(address).version
+        pairs.append((source.at(by_version.get(version, source.ip)), target.at(address)))
+    return pairs
 
 
 def deciding_step(tier: Iterable[OrderedRule], connection: Connection) -> OrderedRule | None:
@@ -334,3 +371,25 @@ def without_blanket_rules(policies: Iterable[Policy]) -> list[Policy]:
         return rule.model_copy(update={"peers": peers}) if peers else None
 
     return [policy.with_rules(without_blanket_peers) for policy in policies]
+
+
+def unused(
+    policies: Iterable[Policy], pods: Mapping[str, Sequence[Pod]]
+) -> Iterator[tuple[Policy, str]]:
+    """Yields the policies that select no pod in their namespace, with the labels that the pods have instead. Skips
+    namespaces without pods."""
+    for policy in policies:
+        in_namespace = pods.get(policy.namespace, ())
+        if not in_namespace or any(selects(policy, pod) for pod in in_namespace):
+            continue
+
+        selector = policy.spec.pod_selector
+        reason = f"{selector} selects no pod of {policy.namespace}"
+        existing = set()
+        for pod in in_namespace:
+            existing |= {f"{key}={pod.labels[key]}" for key in selector.keys & pod.labels.keys()}
+
+        if existing:
+            yield policy, f"{reason}; its pods have {', '.join(sorted(existing)[:4])}"
+        else:
+            yield policy, reason

@@ -148,8 +148,7 @@ def rule_steps(
         if direction == "Egress":
             yield OrderedRule(when, "allow", why)
         else:
-            wide = _any_wide_peer(rule, peers)
-            yield OrderedRule(when, "allow", why, rule=ingress_rule(policy, number), wide=wide)
+            yield OrderedRule(when, "allow", why, rule=ingress_rule(policy, number))
 
 
 def admin_steps(
@@ -167,7 +166,6 @@ def admin_steps(
                 action=ACTIONS[rule.action],
                 why=f"{direction.lower()}: {rule.action} by {name}",
                 rule=AllowRule(name),
-                wide=direction == "Ingress" and _any_wide_peer(rule, peers),
             )
 
 
@@ -227,14 +225,6 @@ def is_for_everybody(peer: Peer | Subject) -> bool:
     if isinstance(peer, Peer) and peer.ip_block is not None:
         return not peer.ip_block.particular
     return peer.namespace_selector is not None and not peer.namespace_selector.particular
-
-
-def _any_wide_peer(rule: Rule | AdminRule, matches: Sequence[Condition]) -> Condition:
-    """Returns `OrderedRule.wide`. ``matches`` has the condition of each peer of the rule."""
-    if not rule.peers:
-        return True
-    peers: Sequence[Peer | Subject] = rule.peers
-    return any_of(when for peer, when in zip(peers, matches, strict=True) if is_for_everybody(peer))
 
 
 def ingress_rule(policy: Policy, number: int) -> AllowRule:

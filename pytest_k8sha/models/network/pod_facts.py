@@ -1,5 +1,5 @@
-"""Resolvers for the policies of add-ons, which also ask for service accounts and meshes, and for what a tenant can
-change: a pod that it could create, and the labels of its namespace."""
+"""Resolvers for workloads, with their service accounts and meshes, and for what a tenant can change: a pod that it
+could create, and the labels of its namespace."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from pytest_k8sha.models.network.namespace_labels import is_protected
 if TYPE_CHECKING:
     from pytest_k8sha.models.network.endpoints import Labels, Namespace
     from pytest_k8sha.models.network.enforcers import Mesh
-    from pytest_k8sha.models.network.reachability import Workload
+    from pytest_k8sha.models.network.openings import Workload
     from pytest_k8sha.models.network.resolvers import Resolver
 
 OVER_IPV6 = Comparison(Variable("source", "request", "IPv6"), "exists")

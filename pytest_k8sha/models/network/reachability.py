@@ -1,499 +1,509 @@
-"""Computes which workloads of a tenant another tenant's pods can reach, from the policies of Kubernetes and the running
-pods. No packets are sent.
+"""Computes which workloads a tenant can reach under the policies of Kubernetes, network plugins and meshes together.
+No packets are sent.
 
-A tenant chooses the labels of its pods, so a connection is also open if a NetworkPolicy or an admin policy would admit
-a pod that the tenant could create. `addon_reachability` gives the same `Result` under the policies of add-ons.
+A tenant chooses the labels and the service account of a new pod, and whether it joins a mesh. These stay variables, and
+a workload is closed only if no choice opens it, whatever the parts that are not evaluated do.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Literal, NamedTuple
+from functools import cache, cached_property
+from itertools import chain
+from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.models.network import namespace_labels, resolvers
+from pytest_k8sha.core.kubernetes.ports import protocol_of
+from pytest_k8sha.models.network import pod_facts, resolvers, witness
+from pytest_k8sha.models.network.cluster_view import declared_ports
 from pytest_k8sha.models.network.conditions import (
+    Atom,
+    Comparison,
     Condition,
-    End,
     Ports,
+    Unknown,
+    Variable,
     all_of,
     any_of,
     assign,
+    assuming,
+    atoms,
+    negate,
     port_segments,
 )
-from pytest_k8sha.models.network.endpoints import TCP, Labels, Namespace, Pod
-from pytest_k8sha.models.network.evaluate import Decision, Evaluator, selects
-from pytest_k8sha.models.network.kubernetes_steps import not_isolated, ports_match
-from pytest_k8sha.models.network.label_values import LabelValues
-from pytest_k8sha.models.network.namespace_labels import is_protected
-from pytest_k8sha.models.network.policy_gaps import (
-    matching_labels,
-    rule_requirements,
-    with_admin_rules,
+from pytest_k8sha.models.network.connection_paths import Path, Stage, Tunnel
+from pytest_k8sha.models.network.endpoints import TCP, Namespace
+from pytest_k8sha.models.network.evaluate import STRANGER
+from pytest_k8sha.models.network.kubernetes_steps import KubernetesPolicies, not_isolated
+from pytest_k8sha.models.network.openings import (
+    Admission,
+    Opening,
+    Result,
+    TenantPods,
+    Workload,
+    from_visitors,
 )
-from pytest_k8sha.models.network.port_ranges import PortRange, in_words, ranges
-from pytest_k8sha.models.network.resolvers import Connection
+from pytest_k8sha.models.network.policy import DIRECTIONS, Direction, Policy
+from pytest_k8sha.models.network.rules import IP_BLOCK
+from pytest_k8sha.models.network.steps import AllowRule, OrderedRule, Steps
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.spec import Visitor
-    from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.models.network.admin import AdminPolicy
-    from pytest_k8sha.models.network.policy import Direction, Policy, Selector
-    from pytest_k8sha.models.network.steps import AllowRule
+    from pytest_k8sha.models.network.addon_policies import AddonPolicies
+    from pytest_k8sha.models.network.port_ranges import PortRange
+    from pytest_k8sha.models.network.resolvers import Resolver
+    from pytest_k8sha.models.network.witness import Witness
 
-Admission = Literal["not isolated", "everybody", "named"]
-"""Why the target's end is open: no policy isolates it, a rule admits pods of any namespace, or a rule names the
-source's namespace."""
+_BY_IP_BLOCK = Variable("source", "request", "ipBlock")
+"""Has a value if a connection relies on an ipBlock that matches pods, which not every network plugin does."""
 
 
-EVERY_PORT = tuple(ranges([]))
-DIRECTIONS: tuple[Direction, ...] = ("Egress", "Ingress")
-NOT_SELECTED = tuple(not_isolated(direction).why for direction in DIRECTIONS)
-"""Why a connection is allowed where no policy selects either end."""
+class ConditionResult(NamedTuple):
+    """Whether some pod satisfies a condition.
+
+    ``values`` are those with which a condition is certain to hold. Without them, ``doubts`` say why it still may.
+    """
+
+    values: Witness | None = None
+    doubts: tuple[str, ...] = ()
 
 
-@dataclass(frozen=True)
-class Workload:
-    """Pods of one controller that all policies treat alike; ``pod`` is one of them. An empty namespace is represented
-    by a hypothetical pod (``count`` is 0)."""
-
-    name: str
-    pod: Pod
-    count: int = 1
-    obj: Object = field(default_factory=dict, compare=False, repr=False)
-    """The object of ``pod``; empty for a hypothetical pod."""
-
-    def __str__(self) -> str:
-        return f"{self.pod.namespace.name}/{self.name}"
-
-
-@dataclass(frozen=True)
-class TenantPods:
-    """The workloads of a tenant. ``labels`` are required on each of its pods; ``visitors`` are its declared clients."""
-
-    name: str
-    namespaces: tuple[Namespace, ...]
-    workloads: tuple[Workload, ...]
-    labels: Labels = field(default_factory=dict, hash=False)
-    visitors: tuple[Visitor, ...] = field(default=(), hash=False)
-
-
-@dataclass(frozen=True)
-class Opening:
-    """Ports of a workload that pods of another tenant reach. ``why`` names the policies of both ends. ``declared``: the
-    workload's tenant expects this visitor at this port. ``ip_block``: they are open only if an ipBlock matches pods."""
-
-    source: str
-    pods: tuple[str, ...]
-    target: Workload
-    ports: tuple[PortRange, ...]
-    why: tuple[str, ...]
-    admission: Admission
-    declared: bool = False
-    ip_block: bool = False
-    rules: tuple[AllowRule, ...] = ()
-    """The rules of the target's end that give it its ``admission``."""
-
-    @property
-    def port(self) -> str:
-        """The ``ports`` as text."""
-        return in_words(self.ports)
-
-
-@dataclass
-class Result:
-    """What one tenant reaches of another."""
-
-    openings: list[Opening] = field(default_factory=list)
-    doubts: dict[Workload, list[str]] = field(default_factory=dict)
-    """Why further connections to a workload may be open."""
-
-    @property
-    def possibly_reached(self) -> set[Workload]:
-        """The workloads that are open to more than declared visitors, or may be."""
-        undeclared = {opening.target for opening in self.openings if not opening.declared}
-        return {*self.doubts, *undeclared}
-
-
-class Reason(NamedTuple):
+class _Reason(NamedTuple):
     """Why a connection is allowed. Only connections with the same reason share an `Opening`, which has these fields."""
 
     why: tuple[str, ...]
     admission: Admission
     declared: bool
-    ip_block: bool = False
+    ip_block: bool
+
+
+class _Access(NamedTuple):
+    """An `Opening` without its ends, which workloads with the same policies share."""
+
+    pods: tuple[str, ...]
+    ports: tuple[PortRange, ...]
+    reason: _Reason
+    rules: tuple[AllowRule, ...]
 
 
 @dataclass
-class AllowedPorts:
-    """Collects the connections to one workload that are allowed for one `Reason`."""
+class _Search:
+    """Collects what the pods of one tenant reach of a workload."""
 
-    by_pods: dict[tuple[str, ...], list[PortRange]] = field(default_factory=dict)
-    rules: tuple[AllowRule, ...] = ()
+    ports: dict[_Reason, dict[tuple[str, ...], list[PortRange]]] = field(default_factory=dict)
+    """For each reason, the ports by the names of the pods that reach them."""
+    rules: dict[_Reason, dict[AllowRule, None]] = field(default_factory=dict)
+    doubts: list[str] = field(default_factory=list)
 
-    def add(self, pods: tuple[str, ...], port: PortRange, rules: Iterable[AllowRule]) -> None:
-        self.by_pods.setdefault(pods, []).append(port)
-        self.rules = tuple(dict.fromkeys((*self.rules, *rules)))
+    def add(
+        self, reason: _Reason, pods: tuple[str, ...], port: PortRange, rules: Iterable[AllowRule]
+    ) -> None:
+        self.ports.setdefault(reason, {}).setdefault(pods, []).append(port)
+        self.rules.setdefault(reason, {}).update(dict.fromkeys(rules))
+
+    @cached_property
+    def accesses(self) -> list[_Access]:
+        """Joins the pods that reach the same ports for the same reason. Read it after the last `add`."""
+        accesses = []
+        for reason, by_pods in self.ports.items():
+            rules = tuple(self.rules[reason])
+            by_ports = grouped((tuple(ports), pods) for pods, ports in by_pods.items())
+            for ports, groups in by_ports.items():
+                accesses.append(_Access(tuple(chain(*groups)), ports, reason, rules))
+        return accesses
+
+
+class _Target(NamedTuple):
+    """The decisions at the workloads of a tenant, by the numbers of their paths."""
+
+    numbers: list[int]
+    """For each workload, the number of its path."""
+    conditions: dict[int, Condition]
+    any_workload: Condition
+    """When at least one workload admits a connection."""
+    visitors: Condition
 
 
 class Reachability:
-    """Evaluates reachability under a cluster's policies. ``address`` is an IP that a new pod could get."""
+    """Evaluates reachability under all policies. A direction that is not in ``directions`` is left open."""
 
     def __init__(
-        self, policies: Iterable[Policy], admin: Sequence[AdminPolicy] = (), *, address: str
+        self,
+        addons: AddonPolicies,
+        kubernetes: KubernetesPolicies,
+        directions: Sequence[Direction] = DIRECTIONS,
     ) -> None:
-        self.admin = list(admin)
-        self.address = address
-        self._policies = list(policies)
-        self._evaluator = Evaluator(self._policies, self.admin)
-        self._isolated: dict[tuple[Pod, Direction], bool] = {}
-        self._ports: dict[tuple[str, Direction], set[Condition]] = {}
+        self._addons = addons
+        self.kubernetes = kubernetes
+        self._directions = directions
+        self._facts = addons.facts
+        self._results: dict[tuple[str, str], Result] = {}
+        self._targets: dict[str, _Target] = {}
 
-        # Shows which connections only an ipBlock allows.
-        self._without_ip_blocks: Evaluator | None = None
-        peers = (peer for policy in self._policies for peer in policy.peers)
-        if any(peer.ip_block for peer in peers):
-            self._without_ip_blocks = Evaluator(self._policies, self.admin, ip_blocks=False)
-
-    def policies_of(self, namespace: str) -> list[Policy]:
-        return self._evaluator.policies_of(namespace)
+        # Most namespaces and workloads have the same policies, and so the same conditions.
+        self._numbers: dict[Path, int] = {}
+        self._paths: list[Path] = []
+        self._searches: dict[Hashable, _Search] = {}
+        self._stage = cache(self._new_stage)
+        self._egress = cache(self._new_egress)
+        self._admits_stranger = cache(self._new_admits_stranger)
+        self._answer = cache(_answer)
+        self._condition = cache(lambda path: path.condition)
 
     def only(self, direction: Direction) -> Reachability:
-        """Returns a copy that evaluates only this direction and leaves the other open."""
-        isolating = [policy for policy in self._policies if direction in policy.directions]
-        policies = [policy.only(direction) for policy in isolating]
-        admin = [policy.only(direction) for policy in self.admin]
-        return Reachability(policies, admin, address=self.address)
+        """Returns an evaluation in which only the policies of one direction apply."""
+        return Reachability(self._addons, self.kubernetes, [direction])
 
-    def evaluate(self, source: Pod, target: Pod, port: PortRange) -> Decision:
-        """Returns whether the source reaches any address of the target."""
-        return _evaluate_each_family(self._evaluator, source, target, port)
+    def with_policies(self, changed: Mapping[str, Sequence[Policy]]) -> Reachability:
+        """Returns an evaluation in which some namespaces have other NetworkPolicies."""
 
-    def open_ports(self, source: Pod, target: Pod) -> list[PortRange]:
-        """Returns the ports of the target that the source reaches, cut where a rule begins or ends."""
-        client = TenantPods("", (source.namespace,), ())
-        server = TenantPods("", (target.namespace,), ())
-        segments = self._segments(client, server, target)
-        return [ports for ports in segments if self.evaluate(source, target, ports)]
+        def policies_of(namespace: str) -> Sequence[Policy]:
+            return changed.get(namespace, self.kubernetes.policies_of(namespace))
 
-    def labels_that_reach_more(
-        self, pod: Pod, targets: Sequence[Pod], in_use: Iterable[Labels]
-    ) -> Iterator[Labels]:
-        """Yields labels with which a new pod reaches a port that it reaches neither with its own nor with those
-        before. It tries the labels that the rules match, and then those ``in_use`` by running pods."""
+        kubernetes = replace(self.kubernetes, policies_of=policies_of)
+        return Reachability(self._addons, kubernetes, self._directions)
 
-        def reached_with(labels: Labels) -> set[tuple[Pod, PortRange]]:
-            source = replace(pod, labels=labels)
-            return {(each, ports) for each in targets for ports in self.open_ports(source, each)}
-
-        candidates: list[Labels] = []
-        for target in targets:
-            candidates += [{**added, **pod.labels} for added in self._labels_to_try(pod, target)]
-        distinct = {frozenset(labels.items()): labels for labels in (*candidates, *in_use)}
-
-        reached = reached_with(pod.labels)
-        for labels in distinct.values():
-            further = reached_with(labels) - reached
-            if further:
-                reached |= further
-                yield labels
+    def allows(self, source: Workload, target: Workload, protocol: str, port: int) -> bool | None:
+        """Returns whether a running pod can connect to a port; None if that depends on something not evaluated."""
+        namespace = source.pod.namespace
+        egress = self._egress_towards(namespace, target, relabelled=False)
+        path = self._inbound(target)._replace(egress=egress)
+        path = path.assigned(
+            resolvers.of_namespace("source", namespace), self._facts.of_workload("source", source)
+        )
+        answer = _answer(assign(path.condition, resolvers.of_port(protocol, port)))
+        return None if answer.doubts else answer.values is not None
 
     def between(self, source: TenantPods, target: TenantPods) -> Result:
         """Returns what the running and the new pods of one tenant reach of another."""
-        return Result(list(self.openings(source, target)))
+        key = source.name, target.name
+        if key not in self._results:
+            self._results[key] = self._evaluate(source, target, relabelled=False)
+        return self._results[key]
 
     def after_relabelling(
         self, source: TenantPods, namespace: Namespace, target: TenantPods
     ) -> set[Workload]:
         """Returns the workloads that the source may reach if it changes the labels of one of its namespaces."""
-        policies = []
-        for target_namespace in target.namespaces:
-            policies += self.policies_of(target_namespace.name)
+        new_pods = replace(source, namespaces=(namespace,), workloads=())
+        return self._evaluate(new_pods, target, relabelled=True).possibly_reached
 
-        selectors = namespace_labels.selectors(policies, self.admin)
-        if not selectors:
-            return set()
-
-        variants = relabelled(source, namespace, selectors)
-        return self.between(variants, target).possibly_reached
-
-    def openings(self, source: TenantPods, target: TenantPods) -> Iterator[Opening]:
-        """Yields the openings through which pods of ``source`` reach workloads of ``target``."""
-        # Most tenants are isolated from each other. That shows without trying any pod or port.
-        by_namespace: dict[str, Condition] = {}
-        for workload in target.workloads:
-            pod = workload.pod
-            if pod.namespace.name not in by_namespace:
-                by_namespace[pod.namespace.name] = self._when_reached(source, pod.namespace)
-
-            if _may_hold_for(by_namespace[pod.namespace.name], pod):
-                yield from self._openings_into(source, target, workload)
-
-    def _when_reached(self, source: TenantPods, target: Namespace) -> Condition:
-        """Returns when any pod of a tenant, whether running or new, can connect to a pod of a namespace."""
-        alternatives = []
+    def _evaluate(self, source: TenantPods, target: TenantPods, *, relabelled: bool) -> Result:
+        """Searches the path from each namespace of the source to each workload of the target. Equal paths are
+        searched once."""
+        inbound = self._decisions_at(target)
+        facts: dict[Namespace, Resolver] = {}
         for namespace in source.namespaces:
-            ingress = self._evaluator.condition(target, "Ingress")
-            ingress = assign(ingress, resolvers.of_namespace("source", namespace))
-            if ingress is False:
+            in_namespace = pod_facts.of_namespace("source", namespace, relabelled=relabelled)
+            if assign(inbound.any_workload, in_namespace) is not False:
+                facts[namespace] = in_namespace
+
+        result = Result()
+        if not facts:
+            return result  # the usual case between isolated tenants
+
+        admitted = {
+            number: tuple(each for each in facts if assign(condition, facts[each]) is not False)
+            for number, condition in inbound.conditions.items()
+        }
+
+        def search_for(workload: Workload, number: int) -> _Search:
+            namespaces = admitted[number]
+            stages = tuple(
+                self._egress_towards(each, workload, relabelled=relabelled) for each in namespaces
+            )
+            key = source.name, namespaces, relabelled, stages, number, inbound.visitors
+            search = self._searches.get(key)
+            if search is None:
+                search = self._searches[key] = _Search()
+                for each, egress in zip(namespaces, stages, strict=True):
+                    path = self._paths[number]._replace(egress=egress)
+                    self._search(search, path, source, each, facts[each], inbound.visitors)
+            return search
+
+        # Without rules for egress, only the decisions at a workload matter.
+        is_egress_constant = all(self._stage(each.name, "Egress").is_constant for each in facts)
+        by_number: dict[int, _Search] = {}
+        for workload, number in zip(target.workloads, inbound.numbers, strict=True):
+            if not (is_egress_constant and number in by_number):
+                by_number[number] = search_for(workload, number)
+
+            search = by_number[number]
+            for pods, ports, reason, rules in search.accesses:
+                result.openings.append(Opening(source.name, pods, workload, ports, *reason, rules))
+            if search.doubts:
+                result.doubts[workload] = list(dict.fromkeys(search.doubts))
+        return result
+
+    def _decisions_at(self, target: TenantPods) -> _Target:
+        if target.name not in self._targets:
+            numbers = [self._number(self._inbound(workload)) for workload in target.workloads]
+            conditions = {n: self._condition(self._paths[n]) for n in dict.fromkeys(numbers)}
+            any_workload = any_of(conditions.values())
+            self._targets[target.name] = _Target(
+                numbers, conditions, any_workload, from_visitors(target.visitors)
+            )
+        return self._targets[target.name]
+
+    def _number(self, path: Path) -> int:
+        """Gives equal paths the same number, which is much faster to look up than a path."""
+        number = self._numbers.setdefault(path, len(self._paths))
+        if number == len(self._paths):
+            self._paths.append(path)
+        return number
+
+    def _new_stage(self, namespace: str, direction: Direction) -> Stage:
+        """Returns the decision of the network for the pods of a namespace."""
+        if direction not in self._directions:
+            return _open_stage(direction)
+
+        kubernetes = self.kubernetes
+        variants: dict[str, Steps] = {}
+        for plugin in self._addons.plugins:
+            variants.update(plugin.steps(namespace, direction, kubernetes))
+
+        if not variants:
+            # No plugin has policies of its own, so those of Kubernetes apply as specified.
+            ip_blocks: Condition = Comparison(_BY_IP_BLOCK, "exists")
+            if self._addons.ip_block_in_doubt:
+                ip_blocks = Unknown(IP_BLOCK)
+            policies = kubernetes.network_policies(namespace, direction, ip_blocks)
+            variants[""] = kubernetes.steps(direction, policies)
+
+        return Stage(tuple(variants.values()), tuple(variants))
+
+    def _new_egress(self, source: Namespace, target: Namespace, relabelled: bool) -> Stage:  # noqa: FBT001
+        return self._stage(source.name, "Egress").assigned(
+            pod_facts.of_namespace("target", target),
+            pod_facts.of_namespace("source", source, relabelled=relabelled),
+        )
+
+    def _inbound(self, target: Workload) -> Path:
+        """Returns the decisions at a workload, for any source."""
+        namespace = target.pod.namespace
+        facts = (
+            resolvers.of_namespace("target", namespace),
+            self._facts.of_workload("target", target),
+        )
+        ingress = self._stage(namespace.name, "Ingress").assigned(*facts)
+        if "Ingress" not in self._directions:
+            return Path(_open_stage("Egress"), ingress)
+
+        proxies = []
+        tunnel = None
+        for mesh in self._addons.meshes:
+            proxy = mesh.inbound(target)
+            if not proxy:
                 continue
 
-            egress = self._evaluator.condition(namespace, "Egress")
-            egress = assign(egress, resolvers.of_namespace("target", target))
-            alternatives.append(all_of([ingress, egress]))
+            steps = proxy.steps
+            if proxy.exists:
+                # A proxy lets all UDP and SCTP through. Only the ports in use are reported; see `UNFILTERED`.
+                in_use = self._used_without_tcp(target, ingress)
+                unfiltered = OrderedRule(
+                    in_use, "allow", f"{mesh.name} filters only TCP", default=True
+                )
+                steps = unfiltered, OrderedRule(Ports(TCP, negated=True), "deny"), *steps
 
-        condition = any_of(alternatives)
-        if isinstance(condition, bool) or not self._without_ip_blocks:
-            return condition
+            proxies.append(Stage((steps,)).assigned(*facts))
+            if proxy.tunnel:
+                tunnel = Tunnel(mesh.member, proxy.tunnel, proxy.always_tunnels)
 
-        addresses = {self.address}
-        for workload in source.workloads:
-            addresses.update((workload.pod.ip, *workload.pod.ips))
-        return _at_any_address(condition, "source", addresses)
+        return Path(_open_stage("Egress"), ingress, tuple(proxies), tunnel)
 
-    def _openings_into(
-        self, source: TenantPods, target: TenantPods, workload: Workload
-    ) -> Iterator[Opening]:
-        running = [existing for existing in source.workloads if existing.count]
-        if running and not target.visitors and self._has_no_policy(running, workload):
-            # The result is that of the search, which takes long on a large cluster without policies.
-            names = tuple(map(str, running))
-            yield Opening(source.name, names, workload, EVERY_PORT, NOT_SELECTED, "not isolated")
-            return
+    def _used_without_tcp(self, target: Workload, ingress: Stage) -> Condition:
+        """Returns the UDP and SCTP ports that a container, a Service or an ingress rule names."""
+        numbers = set(declared_ports(target.obj))
+        for number, entry in self._addons.view.service_ports(target.pod):
+            numbers.add((protocol_of(entry), number))
 
-        for reason, allowed in self._search(source, target, workload.pod).items():
-            pods_by_ports = grouped(
-                (tuple(ports), pods[0]) for pods, ports in allowed.by_pods.items()
-            )
-            for ports, pods in pods_by_ports.items():
-                yield Opening(source.name, tuple(pods), workload, ports, *reason, allowed.rules)
+        ports = [Ports(protocol, number, number) for protocol, number in sorted(numbers)]
+        for steps in ingress.variants:
+            for step in steps:
+                if step.action == "allow":
+                    ports += _required_ports(step.when)
+        return any_of(entry for entry in ports if entry.protocol != TCP)
 
-    def _has_no_policy(self, sources: Iterable[Workload], target: Workload) -> bool:
-        if self.admin or self._is_isolated(target.pod, "Ingress"):
-            return False
-        return not any(self._is_isolated(source.pod, "Egress") for source in sources)
-
-    def _is_isolated(self, pod: Pod, direction: Direction) -> bool:
-        key = pod, direction
-        if key not in self._isolated:
-            policies = self.policies_of(pod.namespace.name)
-            self._isolated[key] = any(
-                direction in policy.directions and selects(policy, pod) for policy in policies
-            )
-        return self._isolated[key]
+    def _egress_towards(self, source: Namespace, target: Workload, *, relabelled: bool) -> Stage:
+        """Returns the decision at the pods of a namespace about their connections to a workload."""
+        egress = self._egress(source, target.pod.namespace, relabelled)
+        if egress.is_constant:
+            return egress
+        return egress.assigned(self._facts.of_workload("target", target))
 
     def _search(
-        self, source: TenantPods, target: TenantPods, server: Pod
-    ) -> dict[Reason, AllowedPorts]:
-        """Tries each pod of the source on each port of ``server``, which is a pod of the target."""
-        segments = self._segments(source, target, server)
-        found: dict[Reason, AllowedPorts] = defaultdict(AllowedPorts)
-        reached: set[PortRange] = set()
-        reached_by_ip_block: set[PortRange] = set()
-        for name, pod in self._sources(source, server, target.visitors):
-            # Every running pod is reported, but a new pod only where it reaches more than the pods before it.
-            is_new = pod.name == ""
-            if is_new and reached.issuperset(segments):
-                break
+        self,
+        search: _Search,
+        for_anybody: Path,
+        source: TenantPods,
+        namespace: Namespace,
+        in_namespace: Resolver,
+        visitors: Condition,
+    ) -> None:
+        """Adds what the pods of a namespace reach along a path, and why they may reach more. In ``for_anybody``, the
+        source's namespace is not filled in yet."""
+        path = for_anybody.assigned(in_namespace)
+        if self._condition(path) is False:
+            return
 
+        visitors = assign(visitors, in_namespace)
+        doubts: dict[PortRange, list[str]] = {}
+        reached: dict[PortRange, set[bool]] = defaultdict(set)  # with or without an ipBlock
+
+        # A rule for everybody cuts the ports too, even if an earlier rule admits this namespace to all of them.
+        segments = port_segments([*_atoms(path, visitors), *for_anybody.atoms()])
+        for names, resolve in self._sources(path, source, namespace, visitors):
+            own_path = path.assigned(resolve)
+            own_condition = self._condition(own_path)
+            is_visitor = assign(visitors, resolve)
             for port in segments:
-                if is_new and port in reached:
+                # A new pod is reported only where it reaches more than the running pods.
+                if not names and False in reached[port]:
                     continue
 
-                decision = self.evaluate(pod, server, port)
-                if not decision:
+                at_port = resolvers.of_port(port.protocol, port.start)
+                condition = assign(own_condition, at_port)
+                undeclared = self._answer(all_of([condition, negate(assign(is_visitor, at_port))]))
+                doubts.setdefault(port, []).extend(undeclared.doubts)
+
+                # If the port is open, but only to visitors, then the connection is declared.
+                declared = undeclared.values is None
+                values = self._answer(condition).values if declared else undeclared.values
+                if values is None:
                     continue
 
-                ip_block = self._needs_ip_block(pod, server, port)
-                if ip_block and is_new and port in reached_by_ip_block:
+                ip_block = values.get(_BY_IP_BLOCK) is not None
+                if not names and ip_block in reached[port]:
                     continue
+                if not declared:
+                    reached[port].add(ip_block)
 
-                declared = _is_declared(target.visitors, pod, port)
-                if ip_block and not declared:
-                    reached_by_ip_block.add(port)
-                elif not declared:
-                    reached.add(port)
+                steps = own_path.allowing(values, port)
+                # The first step is the source's egress; the others are at the target.
+                further = for_anybody.ingress.all_allowing(values, in_namespace, resolve, at_port)
+                admission, rules = self._admission(for_anybody, port, steps[1:], further)
+                reason = _Reason(tuple(step.why for step in steps), admission, declared, ip_block)
+                search.add(reason, names or (_describe_new_pod(namespace, values),), port, rules)
 
-                admission, rules = self._admission(pod, server, port)
-                found[Reason(decision.why, admission, declared, ip_block)].add((name,), port, rules)
-        return found
+        # A doubt does not matter for a port that is certain to be open.
+        for port, reasons in doubts.items():
+            if not reached[port]:
+                search.doubts += reasons
 
     def _sources(
-        self, source: TenantPods, target: Pod, visitors: Sequence[Visitor]
-    ) -> Iterator[tuple[str, Pod]]:
-        """Yields the tenant's running pods, then unnamed pods that it could create, each with a description."""
+        self, path: Path, source: TenantPods, namespace: Namespace, visitors: Condition
+    ) -> Iterator[tuple[tuple[str, ...], Resolver]]:
+        """Yields the names and the facts of the running pods that the path treats alike, and then those of a new pod,
+        which has no names."""
+        comparisons = [atom for atom in _atoms(path, visitors) if isinstance(atom, Comparison)]
+        alike: dict[tuple[Condition | None, ...], list[Workload]] = {}
         for workload in source.workloads:
-            if workload.count:
-                yield str(workload), workload.pod
+            if workload.count and workload.pod.namespace.name == namespace.name:
+                resolve = self._facts.of_workload("source", workload)
+                results = tuple(resolve(comparison) for comparison in comparisons)
+                alike.setdefault(results, []).append(workload)
 
-        for namespace in source.namespaces:
-            pod = Pod("", namespace, self.address, source.labels)
-            for labels in self._labels_to_try(pod, target, visitors):
-                description = _describe_new_pod(namespace, labels)
-                yield description, replace(pod, labels={**labels, **source.labels})
+        for workloads in alike.values():
+            yield tuple(map(str, workloads)), self._facts.of_workload("source", workloads[0])
 
-    def _labels_to_try(
-        self, pod: Pod, target: Pod, visitors: Sequence[Visitor] = ()
-    ) -> Iterator[Labels]:
-        """Yields the labels to add to a new pod: first none, then those that the rules of either end match."""
-        in_namespace = self.policies_of(target.namespace.name)
-        admitting = [policy for policy in in_namespace if selects(policy, target)]
-        of_source = self.policies_of(pod.namespace.name)
-        values = LabelValues([*of_source, *admitting], self.admin, visitors)
-
-        egress = rule_requirements(of_source, pod, "Egress", values)
-        ingress = rule_requirements(admitting, target, "Ingress", values)
-        if self.admin:
-            egress = with_admin_rules(egress, self.admin, pod, target, "Egress", values)
-            ingress = with_admin_rules(ingress, self.admin, target, pod, "Ingress", values)
-
-        tried: set[frozenset[tuple[str, str]]] = set()
-        for to_leave, _, _ in egress:
-            for _, to_enter, _ in ingress:
-                wanted = {**to_leave, **to_enter}
-                # The labels that the pod has are required, so the tenant cannot change them.
-                labels = {key: value for key, value in wanted.items() if key not in pod.labels}
-                pairs = frozenset(labels.items())
-                if pairs not in tried:
-                    tried.add(pairs)
-                    yield labels
-
-    def _segments(self, source: TenantPods, target: TenantPods, server: Pod) -> list[PortRange]:
-        """Returns the port ranges of a pod within which all rules behave the same."""
-        ports: set[Condition] = {Ports(TCP, each.port, each.port) for each in target.visitors}
-        ports |= self._rule_ports(server.namespace, "Ingress")
-        for namespace in source.namespaces:
-            ports |= self._rule_ports(namespace, "Egress")
-
-        of_server = resolvers.of_pod("target", server)
-        return port_segments(assign(condition, of_server) for condition in ports)
-
-    def _rule_ports(self, namespace: Namespace, direction: Direction) -> set[Condition]:
-        """Returns the ports of each rule of the namespace's NetworkPolicies, and of the admin policies."""
-        key = namespace.name, direction
-        if key not in self._ports:
-            ports: set[Condition] = set()
-            for policy in self.policies_of(namespace.name):
-                ports.update(ports_match(rule) for rule in policy.rules(direction))
-            for admin_policy in self.admin:
-                ports.update(ports_match(rule) for rule in admin_policy.spec.rules(direction))
-            self._ports[key] = ports
-        return self._ports[key]
-
-    def _needs_ip_block(self, source: Pod, target: Pod, port: PortRange) -> bool:
-        """Whether an allowed connection would be denied if no ipBlock matched pods."""
-        if self._without_ip_blocks is None:
-            return False
-        return not _evaluate_each_family(self._without_ip_blocks, source, target, port)
+        yield (), self._facts.of_new_pod(source.labels)
 
     def _admission(
-        self, source: Pod, target: Pod, port: PortRange
+        self,
+        path: Path,
+        port: PortRange,
+        allowing: Sequence[OrderedRule],
+        further: Iterable[OrderedRule],
     ) -> tuple[Admission, list[AllowRule]]:
-        """Returns why the target's end allows a connection, and the rules that a remedy must change."""
-        connection = Connection(source, target, port.protocol, port.start)
-        side = self._evaluator.side("Ingress", connection)
-        if not side.isolated:
+        """Returns why the target's end allows a connection, and the rules that a remedy must change. ``allowing`` are
+        the steps at the target that allow the source, and ``further`` those that would allow it without them."""
+        if all(step.default for step in allowing):
             return "not isolated", []
 
-        wide = [step.rule for step in side.steps if step.rule and connection.satisfies(step.wide)]
-        if wide:
-            return "everybody", wide
-        return "named", [step.rule for step in side.steps if step.rule]
+        open_to_everybody = []
+        for stage in (path.ingress, *path.proxies):
+            for step in stage.variants[0]:
+                if step.rule and step.action == "allow" and self._admits_stranger(step.when, port):
+                    open_to_everybody.append(step.rule)
+
+        at_target = path._replace(egress=_open_stage("Egress"))
+        if self._admits_stranger(self._condition(at_target), port):
+            return "everybody", open_to_everybody
+        return "named", [
+            step.rule
+            for step in (*allowing, *further)
+            if step.rule and step.rule not in open_to_everybody
+        ]
+
+    def _new_admits_stranger(self, condition: Condition, port: PortRange) -> bool:
+        """Whether a new pod can satisfy the condition from a namespace that no policy names."""
+        condition = assign(condition, resolvers.of_namespace("source", STRANGER))
+        condition = assign(condition, self._facts.of_new_pod({}))
+        condition = assign(condition, resolvers.of_port(port.protocol, port.start))
+        return self._answer(condition).values is not None
 
 
-def relabelled(tenant: TenantPods, namespace: Namespace, used: Iterable[Selector]) -> TenantPods:
-    """Returns the tenant with one variant of the namespace for each set of labels that a selector matches, and an
-    unlabelled one, which a Deny rule may miss."""
-    choices: list[dict[str, str]] = [{}]
-    for selector in used:
-        choices += [{**namespace.labels, **labels} for labels in matching_labels(selector)]
-
-    protected = {key: value for key, value in namespace.labels.items() if is_protected(key)}
-    variants = []
-    for labels in choices:
-        free = {key: value for key, value in labels.items() if not is_protected(key)}
-        variants.append(Namespace(namespace.name, free | protected))
-
-    return replace(tenant, namespaces=tuple(dict.fromkeys(variants)), workloads=())
+def _open_stage(direction: Direction) -> Stage:
+    steps = (not_isolated(direction),)
+    return Stage((steps,))
 
 
-def _may_hold_for(condition: Condition, target: Pod) -> bool:
-    """Whether a condition is still possible with this pod as the target."""
-    if isinstance(condition, bool):
-        return condition
-    condition = assign(condition, resolvers.of_pod("target", target))
-    return _at_any_address(condition, "target", {target.ip, *target.ips}) is not False
+def _required_ports(condition: Condition) -> list[Ports]:
+    return [atom for atom in atoms(condition) if isinstance(atom, Ports) and not atom.negated]
 
 
-def _at_any_address(condition: Condition, end: End, addresses: Iterable[str]) -> Condition:
-    return any_of(assign(condition, resolvers.of_address(end, ip)) for ip in addresses)
+def _answer(condition: Condition) -> ConditionResult:
+    """Searches for a pod that satisfies the condition whatever its unknown parts are, and else for one that may."""
+    try:
+        values = _find(assuming(condition, unknown=False))
+        if values is not None:
+            return ConditionResult(values)
+        if not any(isinstance(atom, Unknown) for atom in atoms(condition)):
+            return ConditionResult()
 
+        values = witness.find(assuming(condition, unknown=True))
+        if values is None:
+            return ConditionResult()
+    except witness.SearchLimitError:
+        return ConditionResult(doubts=(witness.TOO_MANY,))
 
-def _evaluate_each_family(
-    evaluator: Evaluator, source: Pod, target: Pod, port: PortRange
-) -> Decision:
-    """Returns the decision for the first address of the target that is open, or else for its first address."""
-    denials = []
-    for address in target.ips or (target.ip,):
-        client = source.at(_address_towards(source, address))
-        decision = evaluator.evaluate(client, target.at(address), port.protocol, port.start)
-        if decision:
-            return decision
-        denials.append(decision)
-    return denials[0]
-
-
-def _address_towards(source: Pod, address: str) -> str:
-    """Returns the pod's address in the IP family of ``address``, or else its primary one."""
-    version = resolvers.parse_address(address).version
-    for ip in source.ips:
-        if resolvers.parse_address(ip).version == version:
-            return ip
-    return source.ip
-
-
-def _describe_new_pod(namespace: Namespace, labels: Labels) -> str:
-    if not labels:
-        return f"any new pod of {namespace.name}"
-    pairs = ", ".join(f"{key}={value}" for key, value in sorted(labels.items()))
-    return f"any new pod of {namespace.name} with the label {pairs}"
-
-
-def _is_declared(visitors: Iterable[Visitor], source: Pod, port: PortRange) -> bool:
-    """Whether the target's tenant expects this pod on this port."""
-    return any(
-        port == (TCP, visitor.port, visitor.port) and is_visitor(source, visitor)
-        for visitor in visitors
+    rest = witness.substitute(condition, values, others_absent=True)
+    return ConditionResult(
+        doubts=tuple(atom.reason for atom in atoms(rest) if isinstance(atom, Unknown))
     )
 
 
-def is_visitor(pod: Pod, visitor: Visitor) -> bool:
-    """Whether a pod and its namespace have the labels of a declared visitor."""
-    return (
-        visitor.namespace.items() <= pod.namespace.labels.items()
-        and visitor.labels.items() <= pod.labels.items()
-    )
+def _find(condition: Condition) -> Witness | None:
+    """Returns values that satisfy a condition, without an ipBlock if that is possible."""
+    without_ip_blocks = witness.substitute(condition, {_BY_IP_BLOCK: None})
+    values = witness.find(without_ip_blocks)
+    if values is not None or without_ip_blocks == condition:
+        return values
+    return witness.find(condition)
 
 
-def unused(
-    policies: Iterable[Policy], pods: Mapping[str, Sequence[Pod]]
-) -> Iterator[tuple[Policy, str]]:
-    """Yields the policies that select no pod in their namespace, with the labels that the pods have instead. Skips
-    namespaces without pods."""
-    for policy in policies:
-        in_namespace = pods.get(policy.namespace, ())
-        if not in_namespace or any(selects(policy, pod) for pod in in_namespace):
-            continue
+def _atoms(path: Path, visitors: Condition) -> list[Atom]:
+    return list(dict.fromkeys([*atoms(visitors), *path.atoms()]))
 
-        selector = policy.spec.pod_selector
-        reason = f"{selector} selects no pod of {policy.namespace}"
-        existing = set()
-        for pod in in_namespace:
-            existing |= {f"{key}={pod.labels[key]}" for key in selector.keys & pod.labels.keys()}
 
-        if existing:
-            yield policy, f"{reason}; its pods have {', '.join(sorted(existing)[:4])}"
-        else:
-            yield policy, reason
+def _describe_new_pod(namespace: Namespace, values: Witness) -> str:
+    """Says what the tenant must give a new pod, such as ``any new pod of shop with the label role=client``."""
+    traits = []
+    titles = {"label": "the label", "account label": "a service account with the label"}
+    for attribute, title in titles.items():
+        labels = []
+        for variable, value in values.items():
+            if variable.attribute == attribute and value is not None:
+                labels.append(f"{variable.key}={value}")
+        if labels:
+            traits.append(f"with {title} {', '.join(sorted(labels))}")
+
+    for variable, value in values.items():
+        if variable.attribute == "account" and value != "default":
+            traits.append(f"with the service account {value}")
+        elif variable.attribute == "mesh":
+            preposition = "without" if value is None else "with"
+            traits.append(f"{preposition} the proxy of {variable.key}")
+
+    return f"any new pod of {namespace.name} {' and '.join(traits)}".rstrip()

@@ -1,7 +1,7 @@
 """Resolvers, which fill in what is known about a connection. `conditions.assign` applies one to a condition.
 
-A resolver returns the value of an atom, or None if it does not know. `pod_facts` adds the resolvers that only the
-policies of add-ons need.
+A resolver returns the value of an atom, or None if it does not know. `pod_facts` adds the resolvers for
+workloads and for new pods.
 """
 
 from __future__ import annotations

@@ -39,8 +39,6 @@ class OrderedRule(NamedTuple):
     default: bool = False
     """Whether it allows the connection only because no policy isolates the pod."""
     rule: AllowRule | None = None
-    wide: Condition = False
-    """For an ingress rule of Kubernetes: when it matches the source by a peer that admits every namespace."""
 
 
 Steps = tuple[OrderedRule, ...]

@@ -21,19 +21,13 @@ from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.models.network import namespace_labels, unevaluated
 from pytest_k8sha.models.network.addon_policies import AddonPolicies
-from pytest_k8sha.models.network.addon_reachability import AddonReachability
 from pytest_k8sha.models.network.cluster_view import ClusterView
-from pytest_k8sha.models.network.endpoints import Namespace, Pod
+from pytest_k8sha.models.network.endpoints import OUTSIDE, Namespace, Pod
+from pytest_k8sha.models.network.evaluate import unused
 from pytest_k8sha.models.network.kubernetes_steps import KubernetesPolicies
+from pytest_k8sha.models.network.openings import Opening, TenantPods, Workload
 from pytest_k8sha.models.network.policy import DIRECTIONS, Direction, Policy
-from pytest_k8sha.models.network.policy_gaps import OUTSIDE
-from pytest_k8sha.models.network.reachability import (
-    Opening,
-    Reachability,
-    TenantPods,
-    Workload,
-    unused,
-)
+from pytest_k8sha.models.network.reachability import Reachability
 from pytest_k8sha.models.network.rules import IP_BLOCK, Rules
 
 if TYPE_CHECKING:
@@ -64,43 +58,33 @@ class TenantConnections:
     """The hostNetwork pods, to which no policy applies."""
     relabelling: Mapping[str, str] = field(default_factory=dict)
     """By namespace, a user of its tenant who may set the labels of namespaces."""
-    addons: AddonReachability | None = None
-    """Replaces ``reachability`` if policies of a network plugin or a mesh are evaluated."""
     addon_policies: Sequence[Unevaluated] = ()
-    """The scopes of the policies that ``addons`` evaluates."""
+    """The scopes of the policies of network plugins and meshes that ``reachability`` evaluates."""
     assumptions: Mapping[str, str] = field(default_factory=dict)
 
-    @property
-    def _search(self) -> Reachability | AddonReachability:
-        return self.addons or self.reachability
-
     @cached_property
-    def _one_direction(self) -> dict[Direction, Reachability | AddonReachability]:
-        return {direction: self._search.only(direction) for direction in DIRECTIONS}
+    def _one_direction(self) -> dict[Direction, Reachability]:
+        return {direction: self.reachability.only(direction) for direction in DIRECTIONS}
 
     def openings(self, target: TenantPods) -> dict[str, list[Opening]]:
         """Returns the openings into ``target``, by source tenant."""
         sources = [source for source in self.tenants if source is not target]
-        return {source.name: self._search.between(source, target).openings for source in sources}
+        return {
+            source.name: self.reachability.between(source, target).openings for source in sources
+        }
 
     def doubts(self, source: TenantPods, opening: Opening) -> list[str]:
         """Returns the reasons why an allowed connection may still be blocked."""
         policies = self._unevaluated(source.namespaces, "Egress")
         policies += self._unevaluated([opening.target.pod.namespace], "Ingress")
 
-        reasons = []
-        if policies:
-            reasons.append(_not_evaluated(policies))
-        if opening.ip_block and self.rules.cilium:
-            reasons.append(IP_BLOCK)
-        return reasons
+        return [_not_evaluated(policies)] if policies else []
 
     def possibly_open(self, source: TenantPods, target: TenantPods) -> dict[Workload, list[str]]:
         """Returns the workloads that may be reachable although the evaluated policies deny it, with the reasons."""
         reasons: dict[Workload, list[str]] = {}
-        if self.addons:
-            for workload, doubts in self.addons.between(source, target).doubts.items():
-                reasons[workload] = [f"not evaluated: {doubt}" for doubt in doubts]
+        for workload, doubts in self.reachability.between(source, target).doubts.items():
+            reasons[workload] = [f"not evaluated: {doubt}" for doubt in doubts]
 
         for workload, reason in self._opened_by_unevaluated_policies(source, target):
             reasons.setdefault(workload, []).append(reason)
@@ -139,9 +123,8 @@ class TenantConnections:
             if namespace.name not in self.relabelling:
                 continue
 
-            reached = self._search.after_relabelling(source, namespace, target)
-            if self.addons:
-                reached -= self.addons.between(source, target).possibly_reached
+            reached = self.reachability.after_relabelling(source, namespace, target)
+            reached -= self.reachability.between(source, target).possibly_reached
 
             reason = (
                 f"{self.relabelling[namespace.name]} may set the labels of a namespace so that a "
@@ -331,15 +314,13 @@ def read(cluster: ConnectedCluster, tenants: Sequence[Tenant]) -> TenantConnecti
         relabelling = namespace_labels.writers(cluster, tenants)
 
     addons.note_unfiltered(workload for tenant in described for workload in tenant.workloads)
-    reachability = Reachability(rules.policies, rules.admin, address=address)
-    kubernetes = KubernetesPolicies(reachability.policies_of, rules.admin)
+    kubernetes = KubernetesPolicies(rules.evaluator().policies_of, rules.admin)
     return TenantConnections(
         tenants=described,
         rules=rules,
-        reachability=reachability,
+        reachability=Reachability(addons, kubernetes),
         on_host_network=on_host_network,
         relabelling=relabelling,
-        addons=AddonReachability(addons, kubernetes) if addons.groups else None,
         addon_policies=evaluated,
         assumptions=addons.notes,
     )

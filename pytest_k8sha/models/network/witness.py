@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     Witness = Mapping[Variable, str | None]
 
 MAX_STEPS = 5000
+TOO_MANY = "the policies distinguish too many combinations of labels"
 
 
 class SearchLimitError(Exception):

@@ -51,7 +51,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.models.network.cluster_view import ClusterView
     from pytest_k8sha.models.network.conditions import Condition
     from pytest_k8sha.models.network.endpoints import Pod
-    from pytest_k8sha.models.network.reachability import Workload
+    from pytest_k8sha.models.network.openings import Workload
 
 GROUP = "security.istio.io"
 ROOT_NAMESPACES = ("istio-system", "istio-config", "aks-istio-system")

@@ -49,7 +49,7 @@ from pytest_k8sha.models.network.steps import AllowRule, OrderedRule, allow_all
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.models.network.cluster_view import ClusterView
-    from pytest_k8sha.models.network.reachability import Workload
+    from pytest_k8sha.models.network.openings import Workload
 
 GROUP = "policy.linkerd.io"
 DEFAULT_POLICY = "config.linkerd.io/default-inbound-policy"

@@ -91,7 +91,6 @@ def comparisons(cluster: Cluster, seeds: range) -> Iterator[Comparison]:
             policies = random_policies(Random(seed), bank.service, shop.service.namespace)  # noqa: S311 - test data
             _enforce(bank, policies, f"marker-{seed}-end")
             connections = evaluated(cluster, namespaces)
-            assert connections.addons
             workloads = [
                 workload for tenant in connections.tenants for workload in tenant.workloads
             ]
@@ -107,7 +106,7 @@ def comparisons(cluster: Cluster, seeds: range) -> Iterator[Comparison]:
                 assert all(
                     reply.server or reply.is_denied or reply.is_closed for reply in replies
                 ), replies
-                answer = connections.addons.allows(source, server, "TCP", PORT)
+                answer = connections.reachability.allows(source, server, "TCP", PORT)
                 yield (
                     f"seed {seed}, {source}: {json.dumps(policies)}",
                     answer,

@@ -212,7 +212,6 @@ class Tenants:
             connections = evaluated(self.cluster, [BANK, SHOP, OFFICE])
             clock.pause(cache.left)
             replies = parallel_map(lambda client: self.send(client, ends), self.clients, workers=2)
-        assert connections.addons
         workloads = {
             str(workload): workload
             for tenant in connections.tenants
@@ -220,7 +219,9 @@ class Tenants:
         }
         for client, answers in zip(self.clients, replies, strict=True):
             for (name, port), reply in zip(ends, answers, strict=True):
-                answer = connections.addons.allows(workloads[client], workloads[name], "TCP", port)
+                answer = connections.reachability.allows(
+                    workloads[client], workloads[name], "TCP", port
+                )
                 # The client's proxy chose TCP, but the Server authorizes only HTTP, which a client may choose too.
                 is_opaque = (name, str(port)) == ("bank/changing", annotations.get(OPAQUE_PORTS))
                 if reply.exit_code == UNSUPPORTED_PROTOCOL or (

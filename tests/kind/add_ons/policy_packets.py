@@ -83,9 +83,8 @@ class Testbed:
             for tenant in connections.tenants
             for workload in tenant.workloads
         }
-        assert connections.addons is not None
         return {
-            (source, target, *port): connections.addons.allows(
+            (source, target, *port): connections.reachability.allows(
                 workloads[source], workloads[target], *port
             )
             for source in self.pods

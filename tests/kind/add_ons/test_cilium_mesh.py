@@ -179,8 +179,7 @@ def evaluated(bed: Testbed) -> tuple[bool | None, str]:
     cluster.snapshot.forget()
     connections = tenant_connections.read(cluster, tenants)
     workloads = {workload.pod.name: workload for workload in connections.tenants[0].workloads}
-    assert connections.addons is not None
-    allowed = connections.addons.allows(
+    allowed = connections.reachability.allows(
         workloads["caller"], workloads["server-west"], "TCP", bed.service.port
     )
     return allowed, " ".join(connections.assumptions.values())

@@ -172,8 +172,7 @@ def is_open(tenants: Tenants, client: str, target: str, port: int) -> bool | Non
     workloads = {
         str(workload): workload for tenant in connections.tenants for workload in tenant.workloads
     }
-    assert connections.addons
-    return connections.addons.allows(workloads[client], workloads[target], "TCP", port)
+    return connections.reachability.allows(workloads[client], workloads[target], "TCP", port)
 
 
 def await_verdict(cluster: Cluster, check: str, verdict: str) -> Judge:

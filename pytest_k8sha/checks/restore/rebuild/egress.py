@@ -11,7 +11,6 @@ from pytest_k8sha.core.kubernetes.objects import Object, labels_of
 from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.models.network import evaluate, resolvers
 from pytest_k8sha.models.network.addon_policies import AddonPolicies
-from pytest_k8sha.models.network.addon_reachability import AddonReachability
 from pytest_k8sha.models.network.calls.decisions import DNS_POD_PORTS, Decisions, Denial
 from pytest_k8sha.models.network.calls.declared import Call
 from pytest_k8sha.models.network.calls.network import NO_ADDRESS, Endpoint, Network
@@ -19,7 +18,8 @@ from pytest_k8sha.models.network.cluster_view import ClusterView
 from pytest_k8sha.models.network.conditions import Ports, assign, atoms
 from pytest_k8sha.models.network.endpoints import TCP, Address, Namespace, Pod
 from pytest_k8sha.models.network.kubernetes_steps import KubernetesPolicies
-from pytest_k8sha.models.network.reachability import Workload
+from pytest_k8sha.models.network.openings import Workload
+from pytest_k8sha.models.network.reachability import Reachability
 from pytest_k8sha.models.network.steps import allowed, assign_steps
 
 if TYPE_CHECKING:
@@ -171,7 +171,7 @@ class Egress:
                 peers.add("any pod")
         return peers
 
-    def _allows(self, rules: AddonReachability, client: Workload, to: Endpoint) -> bool | None:
+    def _allows(self, rules: Reachability, client: Workload, to: Endpoint) -> bool | None:
         obj = {"metadata": {"labels": to.pod.labels}, "spec": self.network.spec_of(to.pod.name)}
         return rules.allows(client, Workload(to.pod.name, to.pod, obj=obj), to.protocol, to.port)
 
@@ -195,8 +195,8 @@ class Egress:
         return addons
 
     @cached_property
-    def _reachability(self) -> AddonReachability:
-        return AddonReachability(self._addons, self._kubernetes)
+    def _reachability(self) -> Reachability:
+        return Reachability(self._addons, self._kubernetes)
 
     @cached_property
     def _kubernetes(self) -> KubernetesPolicies:

@@ -20,7 +20,7 @@ from pytest_k8sha.models.network.calls.network import Network
 if TYPE_CHECKING:
     from pytest_k8sha.checks.restore.rebuild.egress import EgressResult
     from pytest_k8sha.checks.restore.rebuild.support import RecoveryInput, RecoveryPod
-    from pytest_k8sha.models.network.reachability import Workload
+    from pytest_k8sha.models.network.openings import Workload
     from pytest_k8sha.models.network.rules import Rules
 
 _PORTS = {"http": 80, "https": 443}

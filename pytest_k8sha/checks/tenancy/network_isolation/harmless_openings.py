@@ -13,9 +13,9 @@ from pytest_k8sha.models.network.evaluate import selects
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.models.network.endpoints import Pod
+    from pytest_k8sha.models.network.openings import Opening
     from pytest_k8sha.models.network.policy import Selector
     from pytest_k8sha.models.network.port_ranges import PortRange
-    from pytest_k8sha.models.network.reachability import Opening
     from pytest_k8sha.models.network.tenant_connections import TenantConnections
 
 MAX_PORTS = 16
@@ -88,7 +88,7 @@ class HarmlessOpenings:
         """Yields the namespace selectors by which the NetworkPolicies of the target single out the source."""
         pod = opening.target.pod
         namespaces = self._tenants[opening.source].namespaces
-        for policy in self._connections.reachability.policies_of(pod.namespace.name):
+        for policy in self._connections.reachability.kubernetes.policies_of(pod.namespace.name):
             if not selects(policy, pod):
                 continue
 

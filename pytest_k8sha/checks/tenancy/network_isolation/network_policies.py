@@ -7,6 +7,7 @@ they allow none, nothing is reported: only real packets prove what a network doe
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import product
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.checks.tenancy import controls
@@ -16,12 +17,16 @@ from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.models.network import unevaluated
 from pytest_k8sha.models.network.admin import without_blanket_allows
 from pytest_k8sha.models.network.connectivity_matrix import Expected, Route
-from pytest_k8sha.models.network.endpoints import TCP, Address, Place, Pod, namespaces_of
+from pytest_k8sha.models.network.endpoints import OUTSIDE, TCP, Address, Place, Pod, namespaces_of
 from pytest_k8sha.models.network.evaluate import without_blanket_rules
+from pytest_k8sha.models.network.openings import NOT_SELECTED, from_visitors, is_visitor
 from pytest_k8sha.models.network.policy import Policy, Spec
-from pytest_k8sha.models.network.policy_gaps import OUTSIDE, Opening, allowed_connections
-from pytest_k8sha.models.network.reachability import NOT_SELECTED, is_visitor
 from pytest_k8sha.models.network.rules import IP_BLOCK, Rules
+from pytest_k8sha.models.network.sample_connections import (
+    AllowedConnection,
+    allowed_connections,
+    allows,
+)
 from pytest_k8sha.models.tenants.subjects import about_tenant
 
 if TYPE_CHECKING:
@@ -43,6 +48,7 @@ def name_unevaluated(judge: Judge, survey: Survey) -> None:
 
 def judge_neighbours(judge: Judge, survey: Survey) -> None:
     """Reports connections that are allowed from other tenants, except from declared visitors to their port."""
+    evaluator = survey.rules.evaluator()
     for tenant in survey.tenants:
         foreign_pods = [
             pod
@@ -50,11 +56,12 @@ def judge_neighbours(judge: Judge, survey: Survey) -> None:
             if other is not tenant
             for pod in tenant_pods(survey, other)
         ]
-        open_paths = [
-            opening
-            for opening in _allowed_between(survey.rules, foreign_pods, tenant_pods(survey, tenant))
-            if not _is_declared_visitor(tenant, opening)
-        ]
+        visitors = from_visitors(tenant.expects.visitors)
+        openings = []
+        for source, target in product(foreign_pods, tenant_pods(survey, tenant)):
+            openings += allowed_connections(evaluator, source, target, expected=visitors)
+
+        open_paths = [each for each in openings if not _is_visitor_at_named_port(tenant, each)]
         _judge_openings(judge, survey, tenant, "ways in from other tenants", open_paths)
 
 
@@ -108,39 +115,29 @@ def _default_deny_policy(namespace: str) -> Policy:
     return Policy(name="(nothing declared)", namespace=namespace, spec=spec)
 
 
-def _allowed_between(
-    rules: Rules, sources: Sequence[Place], targets: Sequence[Place]
-) -> list[Opening]:
-    return [
-        opening
-        for a in sources
-        for b in targets
-        for opening in allowed_connections(rules.policies, rules.admin, a, b)
-    ]
-
-
 def _undeclared_openings(
     survey: Survey, sources: Sequence[Place], targets: Sequence[Place]
-) -> list[Opening]:
+) -> list[AllowedConnection]:
     """Returns the connections that are allowed only by a rule for everybody, or for lack of a policy."""
     narrowed = narrow(survey).evaluator()
-    openings = _allowed_between(survey.rules, sources, targets)
-    return [o for o in openings if not narrowed.evaluate(o.source, o.target, o.protocol, o.port)]
+    evaluator = survey.rules.evaluator()
+    openings = []
+    for source, target in product(sources, targets):
+        declared = allows(narrowed, source, target)
+        openings += allowed_connections(evaluator, source, target, expected=declared)
+    return openings
 
 
-def _is_declared_visitor(tenant: Tenant, opening: Opening) -> bool:
-    """Whether the tenant declares the source as a visitor at this port."""
+def _is_visitor_at_named_port(tenant: Tenant, opening: AllowedConnection) -> bool:
+    """Whether the source is a declared visitor, and the port has a name. Its number may then be the declared one."""
     source = opening.source
-    return isinstance(source, Pod) and any(
-        is_visitor(source, visitor)
-        and opening.protocol == TCP
-        and (opening.name or opening.port == visitor.port)
-        for visitor in tenant.expects.visitors
-    )
+    if not (isinstance(source, Pod) and opening.name and opening.protocol == TCP):
+        return False
+    return any(is_visitor(source, visitor) for visitor in tenant.expects.visitors)
 
 
 def _judge_openings(
-    judge: Judge, survey: Survey, tenant: Tenant, title: str, openings: Sequence[Opening]
+    judge: Judge, survey: Survey, tenant: Tenant, title: str, openings: Sequence[AllowedConnection]
 ) -> None:
     """Reports connections that the policies allow but should not, in at most one finding.
 
@@ -192,12 +189,12 @@ def _judge_openings(
         )
 
 
-def _describe_openings(openings: Sequence[Opening]) -> str:
+def _describe_openings(openings: Sequence[AllowedConnection]) -> str:
     rest = f"; and {len(openings) - SHOWN} more connections" if len(openings) > SHOWN else ""
     return " | ".join(map(str, openings[:SHOWN])) + rest
 
 
-def _refuted(survey: Survey, openings: Sequence[Opening]) -> list[Opening]:
+def _refuted(survey: Survey, openings: Sequence[AllowedConnection]) -> list[AllowedConnection]:
     """Returns the allowed connections that were probed and whose packets were all dropped."""
     table = survey.table
     direct = [cell for cell in table if cell.route is Route.POD_IP]

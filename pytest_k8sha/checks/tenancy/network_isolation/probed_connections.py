@@ -22,7 +22,7 @@ from pytest_k8sha.experiments.connections.probing import client_pods, probe_pods
 from pytest_k8sha.models.network import unevaluated
 from pytest_k8sha.models.network.connectivity_matrix import ConnectionOutcome, ProbeResult
 from pytest_k8sha.models.network.endpoints import TCP, Namespace, Pod, namespaces_of
-from pytest_k8sha.models.network.reachability import is_visitor
+from pytest_k8sha.models.network.openings import is_visitor
 from pytest_k8sha.models.network.rules import Rules
 from pytest_k8sha.models.tenants.subjects import about_namespace
 

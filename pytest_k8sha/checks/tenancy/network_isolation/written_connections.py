@@ -23,13 +23,14 @@ from pytest_k8sha.lint.manifest_rules import tenancy_rules
 from pytest_k8sha.models.network import enforcement, tenant_connections
 from pytest_k8sha.models.network.kubernetes_steps import is_for_everybody
 from pytest_k8sha.models.network.policy import policy_ref
-from pytest_k8sha.models.network.reachability import Admission, Opening, Reachability, TenantPods
 from pytest_k8sha.models.network.rules import IP_BLOCK
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.fix import Fix
     from pytest_k8sha.core.verdicts.judge import Judge
+    from pytest_k8sha.models.network.openings import Admission, Opening, TenantPods
+    from pytest_k8sha.models.network.reachability import Reachability
     from pytest_k8sha.models.network.tenant_connections import TenantConnections
     from pytest_k8sha.models.tenants.tenant import Tenant
 
@@ -228,7 +229,7 @@ def judge_written(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
 
 def _judge_enforcement(judge: Judge, cluster: Cluster, connections: TenantConnections) -> None:
     """Reports if the NetworkPolicies that the result relies on may have no effect."""
-    policies = connections.reachability
+    policies = connections.reachability.kubernetes
     namespaces = [space.name for tenant in connections.tenants for space in tenant.namespaces]
     if not (policies.admin or any(map(policies.policies_of, namespaces))):
         return
@@ -474,7 +475,7 @@ def _remedy(group: dict[str, list[Opening]], spaces: Sequence[str], unused: dict
 
 def _admits_all_namespaces(reachability: Reachability, spaces: Iterable[str]) -> bool:
     for space in spaces:
-        for policy in reachability.policies_of(space):
+        for policy in reachability.kubernetes.policies_of(space):
             for rule in policy.rules("Ingress"):
                 if any(is_for_everybody(peer) for peer in rule.peers):
                     return True
@@ -492,13 +493,8 @@ def _verified_fix(
     if isolation is None or connections.has_addon_policies(target):
         return None
 
-    now = connections.reachability
-    names = [namespace.name for namespace in (*source.namespaces, *target.namespaces)]
-    policies = [
-        policy for name in names for policy in isolation.policies.get(name, now.policies_of(name))
-    ]
-    remaining = Reachability(policies, now.admin, address=now.address).openings(source, target)
-    if not all(opening.declared for opening in remaining):
+    fixed = connections.reachability.with_policies(isolation.policies)
+    if fixed.between(source, target).possibly_reached:
         return None
     return isolation.fix
 

@@ -27,10 +27,9 @@ from pytest_k8sha.core.text import listed
 from pytest_k8sha.core.verdicts.judge import about
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.models.network import unevaluated
-from pytest_k8sha.models.network.endpoints import Namespace, Pod
+from pytest_k8sha.models.network.endpoints import OUTSIDE, Namespace, Pod
 from pytest_k8sha.models.network.evaluate import default_action
 from pytest_k8sha.models.network.policy import DIRECTIONS, Direction, Policy
-from pytest_k8sha.models.network.policy_gaps import OUTSIDE
 from pytest_k8sha.models.network.rules import Rules
 from pytest_k8sha.models.tenants import pod_variants
 from pytest_k8sha.models.tenants.guests.model import Guest

@@ -23,8 +23,12 @@ from pytest_k8sha.core.kubernetes.quantity import format_quantity, parse
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.wait import wait_at_most
 from pytest_k8sha.models.network import endpoints, evaluate, policy
-from pytest_k8sha.models.network.endpoints import namespaces_of
-from pytest_k8sha.models.network.policy_gaps import OUTSIDE, USUAL, Opening, allowed_connections
+from pytest_k8sha.models.network.endpoints import OUTSIDE, namespaces_of
+from pytest_k8sha.models.network.sample_connections import (
+    USUAL,
+    AllowedConnection,
+    allowed_connections,
+)
 from pytest_k8sha.models.tenants.resource_usage.resource_limits import ALIASES
 from pytest_k8sha.models.tenants.subjects import about_tenant
 from pytest_k8sha.models.tenants.tenancy_models.tenant_crd import API, KIND, OWNER, messages
@@ -295,12 +299,13 @@ DNS = 53
 
 def _connections_with_outsiders(
     policies: list[policy.Policy], outsiders: Sequence[endpoints.Place], pod: endpoints.Pod
-) -> list[Opening]:
+) -> list[AllowedConnection]:
     """Returns the connections that the policies allow in either direction, except to cluster DNS."""
-    openings: list[Opening] = []
+    evaluator = evaluate.Evaluator(policies)
+    openings: list[AllowedConnection] = []
     for outsider in outsiders:
-        openings.extend(allowed_connections(policies, [], outsider, pod))
-        openings.extend(allowed_connections(policies, [], pod, outsider))
+        openings.extend(allowed_connections(evaluator, outsider, pod))
+        openings.extend(allowed_connections(evaluator, pod, outsider))
 
     return [o for o in openings if not (o.port == DNS and _is_system_pod(o.target))]
 

@@ -13,7 +13,6 @@ from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.experiments.connections.reach import exposure
 from pytest_k8sha.experiments.connections.reach.attempts import plan
 from pytest_k8sha.models.network.endpoints import TCP
-from pytest_k8sha.models.network.reachability import Reachability
 from pytest_k8sha.models.rbac.writers import permitted
 
 if TYPE_CHECKING:
@@ -29,9 +28,9 @@ def open_tcp_ranges(
     rules: Rules, senders: Sequence[Sender], pods: Sequence[Pod]
 ) -> Iterator[tuple[Sender, Pod, int, int]]:
     """Yields the first and the last port of each TCP range that the policies open from a sender to a pod."""
-    model = Reachability(rules.policies, rules.admin, address=senders[0].pod.ip)
+    evaluator = rules.evaluator()
     for sender, pod in product(senders, pods):
-        for protocol, start, end in model.open_ports(sender.pod, pod):
+        for protocol, start, end in evaluator.open_ports(sender.pod, pod):
             if protocol == TCP:
                 yield sender, pod, start, end
 

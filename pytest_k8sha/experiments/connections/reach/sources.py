@@ -16,7 +16,7 @@ from pytest_k8sha.core.model import nonce
 from pytest_k8sha.experiments.connections.probing import client_pods, probe_pods
 from pytest_k8sha.models.network.cluster_view import account_of
 from pytest_k8sha.models.network.endpoints import Labels, Namespace, Pod
-from pytest_k8sha.models.network.reachability import Reachability
+from pytest_k8sha.models.network.sample_connections import labels_that_reach_more
 
 if TYPE_CHECKING:
     from contextlib import ExitStack
@@ -82,9 +82,10 @@ class TenantProbes:
             if not (is_terminated(obj) or is_probe(obj)):
                 running.append(obj)
 
-        model = Reachability(rules.policies, rules.admin, address=probe.ip)
         new_pod = Pod("", probe.namespace, probe.ip, self._tenant.expects.labels, ips=probe.ips)
-        for labels in model.labels_that_reach_more(new_pod, targets, map(labels_of, running)):
+        for labels in labels_that_reach_more(
+            rules.evaluator(), new_pod, targets, map(labels_of, running)
+        ):
             yield labels, ""
 
         # The model does not know what the policies of add-ons select, so each workload is tried.

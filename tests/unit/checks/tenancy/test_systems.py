@@ -6,13 +6,14 @@ import pytest
 
 from pytest_k8sha.models.admission.admission_rules import AdmissionRule
 from pytest_k8sha.models.network.endpoints import Namespace
-from pytest_k8sha.models.network.reachability import Reachability, TenantPods
+from pytest_k8sha.models.network.openings import TenantPods
 from pytest_k8sha.models.network.rules import Rules
 from pytest_k8sha.models.network.tenant_connections import TenantConnections
 from pytest_k8sha.models.network.unevaluated import Unevaluated
 from pytest_k8sha.models.rbac import grants, rbac_public
 from pytest_k8sha.models.rbac.access import Pair
 from pytest_k8sha.models.tenants.discovery import namespace_owners
+from tests.unit.models.network.test_reachability import reachability_of
 
 ADD_ONS = """argocd flux-system ingress-nginx traefik monitoring logging velero external-secrets external-dns
 minio capsule-system hnc-system vault keda knative-serving istio-ingress cattle-system fleet-local calico-apiserver
@@ -51,5 +52,5 @@ def test_unevaluated_policies_are_listed_for_the_given_tenants() -> None:
     policies = [Unevaluated("own", "shop"), Unevaluated("other", "bank"), Unevaluated("global")]
     rules = Rules([], [], [*policies, Unevaluated("firewall", "shop", external=True)])
     shop = TenantPods("shop", (Namespace("shop"),), ())
-    connections = TenantConnections([shop], rules, Reachability([], address="192.0.2.1"))
+    connections = TenantConnections([shop], rules, reachability_of(rules, [shop]))
     assert connections.undecided(shop) == ["global", "own"]

@@ -13,7 +13,7 @@ from pytest_k8sha.checks.tenancy.provisioning.tenant_object import (
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.models.network import endpoints, policy
-from pytest_k8sha.models.network.policy_gaps import OUTSIDE
+from pytest_k8sha.models.network.endpoints import OUTSIDE
 
 NAMESPACES = {
     name: {"kubernetes.io/metadata.name": name} for name in ("acme", "other", "kube-system")

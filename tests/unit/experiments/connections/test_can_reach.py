@@ -10,8 +10,8 @@ from pytest_k8sha.experiments.connections.reach.conclusion import conclude
 from pytest_k8sha.models.network import policy
 from pytest_k8sha.models.network.connectivity_matrix import ConnectionOutcome, ProbeResult
 from pytest_k8sha.models.network.endpoints import Namespace, Pod
-from pytest_k8sha.models.network.reachability import Reachability
 from pytest_k8sha.models.network.rules import Rules
+from pytest_k8sha.models.network.sample_connections import labels_that_reach_more
 
 CLIENT = Pod("client", Namespace("web"), "10.244.0.2")
 SQL = {"name": "sql", "port": 15432, "targetPort": 5432}
@@ -143,8 +143,10 @@ def test_only_the_labels_that_reach_more_get_a_probe():
         {"namespaceSelector": {}, "podSelector": {"matchLabels": {"role": "backup"}}},
         {"podSelector": {"matchLabels": {"role": "replica"}}},
     ]
-    model = Reachability(admitting({"from": peers}).policies, address=CLIENT.ip)
+    evaluator = admitting({"from": peers}).evaluator()
 
-    labels = model.labels_that_reach_more(replace(CLIENT, name=""), database().pods, [{"a": "b"}])
+    labels = labels_that_reach_more(
+        evaluator, replace(CLIENT, name=""), database().pods, [{"a": "b"}]
+    )
 
     assert list(labels) == [{"role": "backup"}]

@@ -1,4 +1,4 @@
-"""The evaluation with add-ons agrees with that of NetworkPolicies alone, and keeps its other promises."""
+"""Reachability agrees with the evaluation of single connections, and keeps its promises with add-ons."""
 
 from __future__ import annotations
 
@@ -13,12 +13,12 @@ from hypothesis import given
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.models.network import witness
 from pytest_k8sha.models.network.addon_policies import AddonPolicies
-from pytest_k8sha.models.network.addon_reachability import TOO_MANY, AddonReachability
 from pytest_k8sha.models.network.endpoints import Address, Pod
-from pytest_k8sha.models.network.evaluate import evaluate
+from pytest_k8sha.models.network.evaluate import Evaluator, evaluate
 from pytest_k8sha.models.network.kubernetes_steps import KubernetesPolicies
+from pytest_k8sha.models.network.openings import TenantPods, Workload
 from pytest_k8sha.models.network.policy import of
-from pytest_k8sha.models.network.reachability import Reachability, TenantPods, Workload
+from pytest_k8sha.models.network.reachability import Reachability
 from tests.thorough import examples
 from tests.unit.addon_clusters import (
     CLOSED,
@@ -60,8 +60,8 @@ def test_network_policies_mean_the_same_as_conditions(
         TenantPods(side[0].pod.namespace.name, (side[0].pod.namespace,), side) for side in sides
     )
     view: Any = SimpleNamespace(pods=[workload.obj for workload in workloads])
-    kubernetes = KubernetesPolicies(Reachability(parsed, address=pods[0].ip).policies_of, [])
-    reachability = AddonReachability(AddonPolicies(view, pods[0].ip), kubernetes)
+    kubernetes = KubernetesPolicies(Evaluator(parsed).policies_of, [])
+    reachability = Reachability(AddonPolicies(view, pods[0].ip), kubernetes)
     result = reachability.between(source, target)
     for to, (protocol, port) in product(target.workloads, WIRE):
         openings = [o for o in result.openings if o.target is to]
@@ -157,4 +157,4 @@ def test_admin_policies_come_before_and_after_those_of_a_plugin() -> None:
 def test_a_search_that_ends_early_is_not_isolation(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(witness, "MAX_STEPS", 0)
     (row,) = rows(CLIENTS)
-    assert (row["observed"], row["why"]) == (UNKNOWN, f"not evaluated: {TOO_MANY}")
+    assert (row["observed"], row["why"]) == (UNKNOWN, f"not evaluated: {witness.TOO_MANY}")

@@ -12,10 +12,9 @@ from pytest_k8sha.clusters.kube.discovery import Kind
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.models.network.reachability import Reachability
 from pytest_k8sha.models.network.rules import IP_BLOCK, Rules
 from pytest_k8sha.models.network.tenant_connections import TenantConnections
-from tests.unit.models.network.test_reachability import BANK, SHOP, judged
+from tests.unit.models.network.test_reachability import BANK, SHOP, judged, reachability_of
 from tests.unit.network_worlds import written
 from tests.unit.uncached import uncached
 
@@ -61,7 +60,7 @@ def rules_of(*objects: Object, forbidden: bool = False) -> Rules:
 def result(*objects: Object, forbidden: bool = False, **more: Any) -> tuple[Verdict, str]:
     """The verdict of TEN-NET-015 and all its texts. The shop is isolated. The table must agree with the verdict."""
     rules = rules_of(SHOP_CLOSED, *objects, forbidden=forbidden)
-    reachability = Reachability(rules.policies, rules.admin, address="10.99.0.1")
+    reachability = reachability_of(rules, (SHOP, BANK))
     connections = TenantConnections((SHOP, BANK), rules, reachability, **more)
     judge = judged(connections)
     verdict, agrees = judge.conclude()[0], {row["agrees"] for row in connections.table()}

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import itertools
+from collections.abc import Iterable
 from itertools import product
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -15,12 +17,15 @@ from pytest_k8sha.checks.tenancy.network_isolation.written_connections import ju
 from pytest_k8sha.clusters.spec import Visitor
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
-from pytest_k8sha.models.network import admin, tenant_connections
+from pytest_k8sha.models.network import admin, tenant_connections, witness
+from pytest_k8sha.models.network.addon_policies import AddonPolicies
 from pytest_k8sha.models.network.endpoints import SCTP, TCP, UDP, NamedPort, Namespace, Pod
 from pytest_k8sha.models.network.evaluate import evaluate
+from pytest_k8sha.models.network.kubernetes_steps import KubernetesPolicies
+from pytest_k8sha.models.network.openings import TenantPods, Workload
 from pytest_k8sha.models.network.policy import Policy, of
 from pytest_k8sha.models.network.port_ranges import LAST, PortRange, in_words, ranges
-from pytest_k8sha.models.network.reachability import Reachability, TenantPods, Workload
+from pytest_k8sha.models.network.reachability import Reachability
 from pytest_k8sha.models.network.tenant_connections import TenantConnections
 from pytest_k8sha.models.network.unevaluated import Unevaluated
 from tests import detection
@@ -33,6 +38,18 @@ ISOLATED = {"podSelector": {}, "policyTypes": ["Ingress"]}
 
 def namespace(name: str, **labels: str) -> Namespace:
     return Namespace(name, {"kubernetes.io/metadata.name": name, **labels})
+
+
+def running(name: str, pod: Pod) -> Workload:
+    status = {"podIP": pod.ip, "podIPs": [{"ip": ip} for ip in pod.ips]}
+    return Workload(name, pod, obj={"status": status})
+
+
+def reachability_of(rules: Rules, tenants: Iterable[TenantPods]) -> Reachability:
+    """Returns the evaluation for a cluster without add-ons."""
+    pods = [workload.obj for each in tenants for workload in each.workloads]
+    addons = AddonPolicies(SimpleNamespace(pods=pods), "10.99.0.1", rules.cilium)
+    return Reachability(addons, KubernetesPolicies(rules.evaluator().policies_of, rules.admin))
 
 
 def tenant(name: str, *apps: str, **expected: Any) -> TenantPods:
@@ -49,7 +66,7 @@ def tenant(name: str, *apps: str, **expected: Any) -> TenantPods:
         for number, app in enumerate(apps, 1)
     ]
     return TenantPods(
-        name, (own_namespace,), tuple(Workload(pod.labels["app"], pod) for pod in pods), **expected
+        name, (own_namespace,), tuple(running(pod.labels["app"], pod) for pod in pods), **expected
     )
 
 
@@ -63,11 +80,9 @@ def connections(
     *policies: Policy, tenants: tuple[TenantPods, ...] = (SHOP, BANK), **more: Any
 ) -> TenantConnections:
     admin_policies = more.pop("admin", [])
-    rules = {key: more.pop(key) for key in ("unevaluated", "cilium") if key in more}
-    reachability = Reachability(policies, admin_policies, address="10.99.0.1")
-    return TenantConnections(
-        tenants, Rules([*policies], admin_policies, **rules), reachability, **more
-    )
+    settings = {key: more.pop(key) for key in ("unevaluated", "cilium") if key in more}
+    rules = Rules([*policies], admin_policies, **settings)
+    return TenantConnections(tenants, rules, reachability_of(rules, tenants), **more)
 
 
 def judged(network: TenantConnections) -> Judge:
@@ -330,7 +345,7 @@ def test_no_range_crosses_the_boundary_of_a_rule(rule_ports):
 def tenant_of(endpoints, name):
     """Returns a tenant with the pods of one namespace that are on the pod network."""
     pods = [pod for pod in endpoints if isinstance(pod, Pod) and not pod.host_network]
-    workloads = tuple(Workload(pod.name, pod) for pod in pods if pod.namespace.name == name)
+    workloads = tuple(running(pod.name, pod) for pod in pods if pod.namespace.name == name)
     return TenantPods(name, (workloads[0].pod.namespace,), workloads)
 
 
@@ -347,10 +362,10 @@ def test_reachability_agrees_with_evaluating_each_connection(endpoints, specs, n
     parsed = [of(written(spec, home, f"p{number}")) for number, (home, spec) in enumerate(specs)]
     source = tenant_of(endpoints, "one")
     target = tenant_of(endpoints, "two")
-    address = "10.0.1.77"
-    new_pod = Pod("new", source.namespaces[0], address, new_labels)
+    new_pod = Pod("new", source.namespaces[0], source.workloads[0].pod.ip, new_labels)
 
-    openings = list(Reachability(parsed, address=address).openings(source, target))
+    result = reachability_of(Rules(parsed, []), [source, target]).between(source, target)
+    openings = result.openings
 
     for server, port in product(target.workloads, WIRE):
         matching = [opening for opening in openings if opens(opening, server, *port)]
@@ -358,7 +373,8 @@ def test_reachability_agrees_with_evaluating_each_connection(endpoints, specs, n
         for client in source.workloads:
             is_allowed = evaluate(parsed, client.pod, server.pod, *port).allowed
             assert is_allowed == (str(client) in clients)
-        assert matching or not evaluate(parsed, new_pod, server.pod, *port)
+        may_be_open = matching or server in result.doubts
+        assert may_be_open or not evaluate(parsed, new_pod, server.pod, *port)
 
 
 def findings_with_wide_rule(*other_policies):
@@ -425,18 +441,10 @@ def one_port_between(leaving, entering):
 
 def test_equivalent_label_values_are_not_tried_in_every_combination(monkeypatch):
     values = ["1", "2", "3", "4"]
-    sources = set()
-    original = Reachability.evaluate
-
-    def record(self, source, target, port):
-        sources.add(frozenset(source.labels.items()))
-        return original(self, source, target, port)
-
-    monkeypatch.setattr(Reachability, "evaluate", record)
+    monkeypatch.setattr(witness, "MAX_STEPS", 200)  # of 4,096 combinations
     network = connections(*one_port_between(each_in("abc", values), each_in("xyz", values)))
 
     assert len(failures(network)) == 1
-    assert len(sources) < 200  # of 4,096 combinations
 
 
 def test_a_declared_visitor_does_not_stand_for_other_label_values():
@@ -463,3 +471,35 @@ def test_a_new_pod_connects_if_the_selectors_share_a_value_of_each_label(value_l
     network = connections(*one_port_between(leaving, entering))
 
     assert bool(failures(network)) == bool(share_values)
+
+
+def admitting_block(cidr, *more_peers):
+    peers = [{"ipBlock": {"cidr": cidr}}, *more_peers]
+    return policy("bank", "block", podSelector={}, ingress=[{"from": peers}])
+
+
+@pytest.mark.parametrize(
+    ("more_peers", "ip_block"), [([], True), ([{"namespaceSelector": {}}], False)]
+)
+def test_an_opening_says_whether_it_needs_an_ip_block(more_peers, ip_block):
+    network = connections(admitting_block("10.0.0.0/8", *more_peers), default_deny("shop"))
+
+    [opening] = network.openings(BANK)["shop"]
+
+    assert opening.ip_block is ip_block
+
+
+def test_an_ip_block_with_only_some_pod_addresses_proves_no_isolation():
+    """No pod of the shop has such an address now, but a new one may get it."""
+    network = connections(admitting_block("10.3.0.0/16"), tenants=(SHOP, BANK, LAB))
+
+    assert [row["observed"] for row in network.table("shop", "bank")] == ["not evaluated"]
+
+
+def test_the_remedy_names_each_rule_that_admits_a_tenant():
+    rules = [policy("bank", name, podSelector={}, ingress=[{"from": FROM_LAB}]) for name in "ab"]
+
+    [finding] = failed_findings(connections(*rules, default_deny("lab"), tenants=(LAB, BANK)))
+
+    assert "bank/a" in finding.remedy
+    assert "bank/b" in finding.remedy

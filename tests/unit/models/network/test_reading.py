@@ -91,7 +91,7 @@ def test_good_policies_leave_nothing_open(check: Any) -> None:
                 }
             }
             | {"ingress": [{}]},
-            "'app': 'b'",
+            "'app': 'a'",
         ),
         (
             OUT,
