@@ -107,7 +107,7 @@ def test_a_lane_whose_code_has_changed_is_preferred() -> None:
     known = lanes.load()
     for commits in range(len(known)):
         preferred, _ = rotation.optional_lanes(
-            known.values(), commits, ["tests/kind/databases/test_mysql.py"]
+            known.values(), commits, ["tests/kind/mysql/test_mysql.py"]
         )
         assert known["mysql"] in preferred
 
@@ -156,13 +156,13 @@ def test_a_lane_depends_on_all_but_pages_and_other_tests() -> None:
         "pytest_k8sha/systems/eks/assumptions.yaml",
     ]
     noticed += [
-        "tests/integration/command/test_production.py",
+        "tests/integration/production/test_production.py",
         "tests/integration/helpers/audit_log.py",
     ]
     unnoticed = [
         "README.md",
         "docs/drills.md",
-        "tests/kind/availability/test_serving.py",
+        "tests/kind/serving/test_serving.py",
         "tests/kind/serving_stage.py",
     ]
     assert [*filter(known["production"].depends_on, noticed + unnoticed)] == noticed
@@ -170,10 +170,10 @@ def test_a_lane_depends_on_all_but_pages_and_other_tests() -> None:
 
 
 def test_a_comment_makes_no_dependency() -> None:
-    """tests/kind/availability/test_names.py names test_serving.py in a comment; test_killed_trials.py imports its
+    """tests/kind/network/test_names.py names test_serving.py in a comment; test_killed_trials.py imports its
     stage."""
     known = lanes.load()
-    assert not known["network"].depends_on("tests/kind/availability/test_serving.py")
+    assert not known["network"].depends_on("tests/kind/serving/test_serving.py")
     assert known["serving"].depends_on("tests/kind/serving_stage.py")
 
 
@@ -196,7 +196,7 @@ def test_a_lane_names_the_pages_that_its_tests_read() -> None:
 def test_the_environment_narrows_lanes() -> None:
     """MUTANTS counts beside a lane's own words, and what is to be left out only in the lane that has it."""
     matrix = Lane(
-        "m", "", "mutants", 1, tests=("tests/mutants/test_matrix.py",), words=("-m", "not proof")
+        "m", "", "mutants", 1, tests=("tests/mutants/matrix/test_matrix.py",), words=("-m", "not proof")
     )
     assert lanes.narrowed(matrix, "quota", ["tests/kind"]).words == (
         "-m",

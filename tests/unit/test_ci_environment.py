@@ -103,7 +103,7 @@ def test_the_rotation_has_each_python(tmp_path, programs):
     [
         ("CHANGELOG.md", set()),
         ("docs/glossary.md", {"unit/slow"}),
-        ("tests/kind/databases/test_mysql.py", {"mysql"}),
+        ("tests/kind/mysql/test_mysql.py", {"mysql"}),
         ("pytest_k8sha/experiments/calls/proxy.py", {"unit/slow", "calls"}),
     ],
 )

@@ -1,4 +1,4 @@
-# Kubeconfigs that kubectl and k8sha are given side by side (see ../test_kubectl.py). Words in capitals, such as SERVER or
+# Kubeconfigs that kubectl and k8sha are given side by side (see ../kubectl/test_kubectl.py). Words in capitals, such as SERVER or
 # CA_DATA, are replaced (see ../login_server.py).
 #
 # case      what it is about

@@ -24,8 +24,8 @@ from tests import detection
 from tests.integration.helpers.commands import Home
 from tests.kind import kind_clusters, plugin_rig
 from tests.kind.add_ons import calico_rig
-from tests.kind.isolation.test_network_mutants import Setups
 from tests.kind.kind_clusters import Images
+from tests.kind.network.test_network_mutants import Setups
 from tests.kind.serving_rig import format_findings, verdict
 from tests.matrix import Matrix
 

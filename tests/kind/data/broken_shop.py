@@ -1,4 +1,4 @@
-"""Run by tests/kind/manual/test_examples.py beside the example shop: what must not pass does not."""
+"""Run by tests/kind/examples/test_examples.py beside the example shop: what must not pass does not."""
 
 import os
 import ssl

@@ -1,4 +1,4 @@
-"""A user's tests of faults on the calls of examples/bookstore. tests/kind/availability/test_calls.py runs them."""
+"""A user's tests of faults on the calls of examples/bookstore. tests/kind/calls/test_calls.py runs them."""
 
 import time
 from pathlib import Path

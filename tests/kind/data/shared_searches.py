@@ -1,4 +1,4 @@
-"""A user's searches on one deployment of examples/bookstore. tests/kind/availability/test_calls.py runs them in this
+"""A user's searches on one deployment of examples/bookstore. tests/kind/calls/test_calls.py runs them in this
 order.
 
 The catalog keeps its connection to the stock open, and fails once when the end of a proxy has closed it.

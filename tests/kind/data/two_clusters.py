@@ -1,4 +1,4 @@
-"""Run by tests/kind/manual/test_examples.py beside the example shop, on two clusters."""
+"""Run by tests/kind/examples/test_examples.py beside the example shop, on two clusters."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""`k8sha install` and the Helm chart. tests/kind/manual/test_nightly_job.py runs what they print."""
+"""`k8sha install` and the Helm chart. tests/kind/examples/test_nightly_job.py runs what they print."""
 
 from __future__ import annotations
 

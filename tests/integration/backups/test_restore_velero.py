@@ -1,7 +1,7 @@
 """The Velero checks and their mutants, with a real Velero server, a real control plane and an S3 service.
 
 The tests are skipped if `ci/install/velero` cannot provide the programs. Successful hooks and file restores need
-running pods, so tests/kind/backups/test_velero.py covers them.
+running pods, so tests/kind/volumes/test_velero.py covers them.
 """
 
 import gzip

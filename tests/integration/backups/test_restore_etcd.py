@@ -44,7 +44,7 @@ ROOT = Path(__file__).parents[3]
 PAUSE_DURING_RESTORE = """
 import signal, sys
 from pathlib import Path
-from tests.integration.restore.test_restore_etcd import open_cluster
+from tests.integration.backups.test_restore_etcd import open_cluster
 from pytest_k8sha.systems.etcd import trial
 
 cluster, run = open_cluster("local")
@@ -58,7 +58,7 @@ with cluster.storage.replace({0: data}):
 PAUSE_DURING_TRIAL_RESTORE = """
 import signal, sys
 from pathlib import Path
-from tests.integration.restore.test_restore_etcd import open_cluster
+from tests.integration.backups.test_restore_etcd import open_cluster
 from pytest_k8sha.systems.etcd import trial
 from pytest_k8sha.core.safety.journal import Journal
 

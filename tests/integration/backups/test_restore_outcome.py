@@ -15,7 +15,7 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.experiments.backups.manifests import restore, verification
 from tests import restore_objects as objects
 from tests.conftest import kept
-from tests.integration.restore.test_restore_manifests import command
+from tests.integration.backups.test_restore_manifests import command
 from tests.integration.whatif.test_twin_isolation import BLOCKED, Listeners, add_routes, use_routes
 from tests.restore_objects import NAMESPACE, ZONE, claim, service, volume, workload
 

@@ -16,7 +16,7 @@ from tests import detection
 from tests.mutants import fix_proof
 from tests.mutants.proofs import marked
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[3]
 MUTANTS = mutants.load([ROOT / "fixtures" / "mutants"])
 CATALOGUE = Catalogue.of([ROOT / "suites"])
 CHECKED = sorted({spec.suite for spec in CATALOGUE.checks.values()})
@@ -196,9 +196,9 @@ def test_every_check_passes_on_the_good_set_up(
 OTHERS = {
     "addresses",  # tests/integration/setups/test_address_ranges.py
     "health",  # tests/integration/state/test_unhealthy_objects.py
-    "monitoring",  # tests/integration/monitoring/test_monitoring.py
+    "monitoring",  # tests/integration/failover/test_monitoring.py
     "load",  # tests/integration/state/test_load.py
-    "rebuild",  # tests/integration/restore/test_rebuild.py
+    "rebuild",  # tests/integration/backups/test_rebuild.py
     "recovery",  # tests/integration/state/test_recovery.py
     "usage",  # tests/integration/state/test_usage.py
     "network",

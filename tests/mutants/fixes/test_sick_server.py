@@ -33,7 +33,7 @@ from tests.mutants.sick_server import SickServer
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[3]
 MUTANTS = mutants.load([ROOT / "fixtures" / "mutants"])
 SHARE, SEED = 0.10, 20260101
 TIME_OUT = 2.0

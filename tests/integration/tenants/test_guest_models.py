@@ -1,7 +1,8 @@
 """The tenancy models of Kamaji, kcp and Cluster API, with local control planes as the guests' API servers.
 
 None of the three programs runs here: the tests write the status and the Secrets that they would.
-`tests.integration.tenancy.test_cluster_api` and `tests.kind.add_ons.test_kamaji` run the real Cluster API and Kamaji.
+`tests.integration.controllers.test_cluster_api` and `tests.kind.add_ons.test_kamaji` run the real Cluster API and
+Kamaji.
 """
 
 from __future__ import annotations

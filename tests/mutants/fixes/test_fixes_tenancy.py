@@ -34,7 +34,7 @@ from tests.conftest import kept
 from tests.mutants import fix_proof
 from tests.mutants.fix_proof import Json
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[3]
 FIXTURES = ROOT / "fixtures"
 RBAC = "rbac.authorization.k8s.io/v1"
 CHECKS = [
