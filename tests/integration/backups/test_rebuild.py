@@ -18,6 +18,8 @@ from pytest_k8sha.core.wait import eventually
 from tests import detection
 from tests.integration.helpers.statuses import REBUILD_KINDS, defined, kept, schemaless_crd
 
+pytestmark = pytest.mark.proof
+
 BASE = bundled("fixtures", "restore") / "rebuild.yaml"
 MUTANTS = mutants.load([bundled("fixtures", "mutants", "rebuild")])
 CHECKS = {"RST-CLU-001": check_recreation, "RST-CLU-002": check_recovery}
