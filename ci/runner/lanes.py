@@ -39,18 +39,23 @@ class Lane:
     group: str
     seconds: float
     tests: tuple[str, ...] = ()
+    marker: str = ""
     words: tuple[str, ...] = ()
     command: tuple[str, ...] = (sys.executable, "-m", "pytest")
+    mutants: tuple[str, ...] = ()
     code: tuple[str, ...] = ()
     places: float = 1
     port: int = 0
     skips: bool = True
     after: str = ""
     ignore: tuple[str, ...] = ()
+    """The folders below its own that belong to other lanes. `load` finds them."""
 
     @property
     def paths(self) -> tuple[str, ...]:
-        return (*self.tests, *self.code)
+        """The prefixes of the paths that it names."""
+        in_package = [f"pytest_k8sha/{prefix}" for prefix in self.code]
+        return (*self.tests, *map(mutant_folder, self.mutants), *self.code, *in_package)
 
     def selects(self, file: str) -> bool:
         """Whether pytest collects the tests of this file."""
@@ -62,7 +67,7 @@ class Lane:
             return True
         if file.endswith("/conftest.py"):
             folder = file.removesuffix("conftest.py")
-            return any(f"{test}/".startswith(folder) for test in self.tests)
+            return any(test.startswith(folder) for test in self.tests)
 
         # Unit tests name the tests of other lanes, but do not run them.
         cluster_tests = tuple(test for test in self.tests if not test.startswith("tests/unit"))
@@ -92,15 +97,22 @@ class Lane:
     def checks(self) -> set[str]:
         """Those that its tests prove: the ones that the mutants fail. The contract test runs the mutants of the good
         set-up of every system that has one, so a new system needs no entry in lanes.toml."""
-        proved = [
-            *mutants.load(ROOT / path for path in self.code if "fixtures/mutants/" in path).values()
-        ]
-        for system in systems() if CONTRACT in self.tests else ():
+        folders = [ROOT / mutant_folder(name) for name in self.mutants]
+        proved = [*mutants.load(folders).values()]
+
+        runs_contract = self.marker == "proof" and self.selects(CONTRACT)
+        for system in systems() if runs_contract else ():
             if (system.fixtures / "crd.yaml").exists() or (system.fixtures / "good.yaml").exists():
                 proved += [
                     mutant for mutant in mutants.of_system(system).values() if mutant.base == "good"
                 ]
         return {check for mutant in proved for check in mutant.checks}
+
+    @property
+    def selection(self) -> list[str]:
+        """The arguments of pytest that say which tests run, and how."""
+        marked = ["-m", self.marker] if self.marker else []
+        return [*self.tests, *marked, *self.words]
 
     def argv(self, log: Path) -> list[str]:
         """The command. What `ci.runner.watch` sees of the tests goes to ``log``."""
@@ -108,16 +120,23 @@ class Lane:
             return [*self.command]
         watched = ["-p", "ci.runner.watch", f"--watch-log={log}"]
         ignored = [f"--ignore={path}" for path in self.ignore]
-        return [*self.command, "-q", "-ra", *watched, *ignored, *self.tests, *self.words]
+        return [*self.command, "-q", "-ra", *watched, *ignored, *self.selection]
+
+
+def mutant_folder(name: str) -> str:
+    """Returns the folder of the mutants ``SUITE`` or ``SYSTEM/SUITE``. ``SYSTEM/`` stands for all of a system."""
+    system, _, suite = name.rpartition("/")
+    owner = Path("pytest_k8sha", "systems", system) if system else Path()
+    return f"{owner / 'fixtures' / 'mutants' / suite}/"
 
 
 @cache
 def _test_modules() -> set[str]:
     """The paths of the modules of tests. Data, plug-ins and conftest.py are left out."""
-    nested = [*ROOT.glob("tests/integration/**/*.py"), *ROOT.glob("tests/kind/**/*.py")]
-    paths = [path for path in nested if "data" not in path.relative_to(ROOT).parts]
-    for folder in ("unit", "plugin", "mutants"):
-        paths += ROOT.glob(f"tests/{folder}/*.py")
+    paths = [*ROOT.glob("tests/unit/*.py"), *ROOT.glob("tests/plugin/*.py")]
+    for folder in ("integration", "kind", "mutants"):
+        nested = ROOT.glob(f"tests/{folder}/**/*.py")
+        paths += [path for path in nested if "data" not in path.relative_to(ROOT).parts]
 
     return {str(path.relative_to(ROOT)) for path in paths if path.name != "conftest.py"}
 
@@ -164,7 +183,22 @@ def _files_of(tests: tuple[str, ...]) -> set[Path]:
 
 def load(file: Path = ROOT / "ci" / "lanes.toml") -> dict[str, Lane]:
     tables = tomllib.loads(file.read_text())
-    return {name: Lane(name=name, **table) for name, table in tables.items()}
+    defaults = tables.pop("defaults")
+
+    lanes = []
+    for name, table in tables.items():
+        first_tests = table.get("tests", [""])[0]
+        inherited = next((defaults[top] for top in defaults if first_tests.startswith(top)), {})
+        lanes.append(Lane(name=name, **(inherited | table)))
+
+    return {lane.name: replace(lane, ignore=_folders_of_others(lane, lanes)) for lane in lanes}
+
+
+def _folders_of_others(lane: Lane, lanes: Iterable[Lane]) -> tuple[str, ...]:
+    """Returns the folders below those of a lane that other lanes with the same marker have."""
+    folders = [folder for other in lanes if other.marker == lane.marker for folder in other.tests]
+    below = [folder for folder in folders if folder.startswith(lane.tests) and folder.endswith("/")]
+    return tuple(folder for folder in below if folder not in lane.tests)
 
 
 def chosen(lanes: dict[str, Lane], words: Sequence[str]) -> list[Lane]:

@@ -63,7 +63,7 @@ class Scheduler:
         )
 
     def _words(self, lane: Lane) -> str:
-        return " ".join((*lane.tests, *lane.words))
+        return " ".join(lane.selection)
 
     def run(self, lanes: Iterable[Lane], optional: Mapping[Lane, float] | None = None) -> None:
         """Runs the lanes in this order, and then the ``optional`` ones. Each of those has the second by which

@@ -54,20 +54,47 @@ def test_help_says_what_a_script_does(script: Path, tmp_path: Path) -> None:
 def test_each_test_has_one_lane() -> None:
     """A test that no lane selects is never run, and one that two select wastes time. Only other versions of the
     dependencies repeat tests."""
-    known = lanes.load().values()
-    for path in (ROOT / "tests").rglob("test_*.py"):
-        file = str(path.relative_to(ROOT))
-        owners = [lane for lane in known if lane.selects(file) and lane.group != "versions"]
-        markers = sorted(lane.words[1] if lane.words[:1] == ("-m",) else "" for lane in owners)
-        allowed = [[""], ["not proof", "proof"]]
-        if re.search(r"(?m)^pytestmark = pytest\.mark\.proof", path.read_text()):
-            allowed = [["proof"]]
-        elif not re.search(r"mark\.proof|mutants\.proofs", path.read_text()):
-            allowed.append(["not proof"])
-        if file.startswith(("tests/unit/", "tests/properties/")):
-            allowed = [["not slow", "slow"]]
-        assert "data" in path.parts or markers in allowed, file
-    assert [path for lane in known for path in lane.paths if not any(ROOT.glob(f"{path}*"))] == []
+    known = [lane for lane in lanes.load().values() if lane.group != "versions"]
+    files = [path.relative_to(ROOT) for path in (ROOT / "tests").rglob("test_*.py")]
+
+    for file in files:
+        markers = sorted(lane.marker for lane in known if lane.selects(str(file)))
+        is_covered = markers in ([""], ["not proof", "proof"], ["not slow", "slow"])
+        assert is_covered or "data" in file.parts, file
+
+
+def test_a_new_test_file_needs_no_entry() -> None:
+    known = [lane for lane in lanes.load().values() if lane.group != "versions"]
+
+    assert [test for lane in known for test in lane.tests if not test.endswith("/")] == []
+
+
+def test_lanes_name_only_what_exists() -> None:
+    """After a move, `ci/test --changed` would leave out the lanes that name the old place."""
+    for lane in lanes.load().values():
+        for path in [*lane.tests, *map(lanes.mutant_folder, lane.mutants)]:
+            assert (ROOT / path).exists(), lane.name
+        for prefix in lane.code:
+            assert [*ROOT.glob(f"{prefix}*"), *ROOT.glob(f"pytest_k8sha/{prefix}*")], lane.name
+
+
+def test_a_lane_follows_from_the_folder(tmp_path: Path) -> None:
+    """It inherits the defaults of its folder, and leaves a folder below to the lane that has it."""
+    file = tmp_path / "lanes.toml"
+    file.write_text("""
+        defaults."tests/" = { about = "", seconds = 1, group = "quick", marker = "not slow" }
+        rest = { tests = ["tests/"] }
+        part = { tests = ["tests/part/"] }
+        slow = { tests = ["tests/"], marker = "slow", group = "required" }
+    """)
+
+    known = lanes.load(file).values()
+
+    def owners(test: str) -> dict[str, str]:
+        return {lane.name: lane.group for lane in known if lane.selects(test)}
+
+    assert owners("tests/part/test_new.py") == {"part": "quick", "slow": "required"}
+    assert owners("tests/parts/test_new.py") == {"rest": "quick", "slow": "required"}
 
 
 def test_each_check_is_proved_by_a_lane() -> None:
@@ -184,26 +211,18 @@ def test_a_lane_names_the_pages_that_its_tests_read() -> None:
         for path in [*ROOT.glob("*.md"), *ROOT.glob("docs/*.md")]
     }
     for lane in lanes.load().values():
-        files = [ROOT / test for test in lane.tests if test.endswith(".py")]
-        read = {
-            page
-            for name, page in pages.items()
-            if any(f'{name}"' in file.read_text() for file in files)
-        }
+        # Unit tests write pages of their own, with the same names.
+        folders = [ROOT / test for test in lane.tests if not test.startswith("tests/unit/")]
+        texts = [file.read_text() for folder in folders for file in folder.glob("test_*.py")]
+        read = {page for name, page in pages.items() if any(f'{name}"' in text for text in texts)}
         assert all(map(lane.depends_on, read)), lane.name
 
 
 def test_the_environment_narrows_lanes() -> None:
-    """MUTANTS counts beside a lane's own words, and what is to be left out only in the lane that has it."""
-    matrix = Lane(
-        "m", "", "mutants", 1, tests=("tests/mutants/matrix/test_matrix.py",), words=("-m", "not proof")
-    )
-    assert lanes.narrowed(matrix, "quota", ["tests/kind"]).words == (
-        "-m",
-        "not proof",
-        "-k",
-        "quota",
-    )
+    """MUTANTS counts beside a lane's own marker, and what is to be left out only in the lane that has it."""
+    matrix = Lane("m", "", "mutants", 1, tests=("tests/mutants/",), marker="not proof")
+    narrowed = lanes.narrowed(matrix, "quota", ["tests/kind"])
+    assert narrowed.selection == ["tests/mutants/", "-m", "not proof", "-k", "quota"]
     unit = Lane("u", "", "quick", 1, tests=("tests/unit",))
     assert lanes.narrowed(unit, "quota", ["tests/unit/test_ci.py"]).words == (
         "--deselect=tests/unit/test_ci.py",
