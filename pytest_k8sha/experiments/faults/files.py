@@ -10,12 +10,11 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import text_files
 from pytest_k8sha.core.errors import FileProblem, FileProblems, UsageError
 from pytest_k8sha.core.kubernetes.objects import value_at
-from pytest_k8sha.core.yaml_io import values
 from pytest_k8sha.core.yaml_io.documents import Document, line_of, parse
 from pytest_k8sha.core.yaml_io.models import validate
 from pytest_k8sha.experiments.faults.manifests import (
@@ -26,6 +25,9 @@ from pytest_k8sha.experiments.faults.manifests import (
 )
 from pytest_k8sha.experiments.faults.spec import API_VERSION, CHAOS_MANIFESTS, KIND, ExperimentSpec
 from pytest_k8sha.experiments.faults.terms import validation_message
+
+if TYPE_CHECKING:
+    from pytest_k8sha.core.yaml_io import values
 
 
 def load(paths: Iterable[Path], **terms: Any) -> list[ExperimentSpec]:

@@ -13,7 +13,7 @@ from typing import IO
 from pytest_k8sha.core import limits, text_files
 from pytest_k8sha.core.errors import FileProblem, FileProblems
 from pytest_k8sha.lint.engine import source
-from pytest_k8sha.lint.for_systems import text_files
+from pytest_k8sha.lint.for_systems.text_files import is_known_name
 from pytest_k8sha.lint.sources import roots, unrendered
 from pytest_k8sha.lint.sources.skipped import Skipped
 
@@ -126,7 +126,7 @@ def _add_file(result: Texts, file: Path, argument: Path) -> None:
         return
 
     # Decoding drops a byte order mark, so the text of such a file has another size than the file.
-    is_configuration = text_files.is_known_name(file.name) and file.is_file()
+    is_configuration = is_known_name(file.name) and file.is_file()
     marked = is_configuration and file.stat().st_size != len(text.encode())
     result.texts.append(
         Text(str(file), text, explicit=file == argument, hidden=hidden, byte_order_mark=marked)
@@ -174,7 +174,7 @@ def _add_rendering(result: Texts, group: roots.Group, rendering: roots.Rendering
 
 def _list(result: Texts, folder: Path, *, test_data: bool) -> list[Path]:
     """Returns the files to lint below a folder, and adds what it leaves out to ``result``."""
-    listing = source.listing(folder, also=text_files.is_known_name)
+    listing = source.listing(folder, also=is_known_name)
     result.problems += listing.problems
     for path, reason in listing.skipped.items():
         is_folder = os.path.isdir(path)  # noqa: PTH112 - never raises
