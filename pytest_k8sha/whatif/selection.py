@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.results.rehearsals.check_ids import RECOVERY_CHECKS, STANDBY_REHEARSAL
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
@@ -33,12 +34,8 @@ DRY_RUN_CHECKS = (
 """The isolation checks that a read-only run answers on that copy. They send only dry runs, which roles and admission
 policies decide. Read-only checks already report cluster-wide permissions, quotas and Pod Security labels."""
 
-STANDBY_REHEARSAL = "AVL-WIF-008"
-STANDBY_CREDENTIALS = "FLT-DRF-002"
 WHOLE_CLUSTER = "cluster"
 """The value of ``--lose`` that stands for the cluster itself."""
-RECOVERY_CHECKS = ("RST-COV-001", "RST-CLU")
-"""The checks that say what is missing to rebuild a lost cluster."""
 
 
 @dataclass(frozen=True)

@@ -14,11 +14,10 @@ import click
 from pytest_k8sha.cli import console, options
 from pytest_k8sha.cli.checks import run_output
 from pytest_k8sha.core.errors import UsageError, write_errors
+from pytest_k8sha.results.rehearsals.check_ids import STANDBY_CREDENTIALS, STANDBY_REHEARSAL
 from pytest_k8sha.runs.request import RunRequest
 from pytest_k8sha.runs.selection import select
 from pytest_k8sha.whatif.selection import (
-    STANDBY_CREDENTIALS,
-    STANDBY_REHEARSAL,
     WHOLE_CLUSTER,
     WhatIf,
 )

@@ -15,7 +15,7 @@ from pytest_k8sha.results.answers.observations import RunObservations, basis_of,
 from pytest_k8sha.results.labels import listed
 from pytest_k8sha.results.problems import Consequence
 from pytest_k8sha.results.recovery.standby import StandbyView, standby_answers
-from pytest_k8sha.whatif.selection import STANDBY_CREDENTIALS, STANDBY_REHEARSAL
+from pytest_k8sha.results.rehearsals.check_ids import STANDBY_CREDENTIALS, STANDBY_REHEARSAL
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.model import ReportModel

@@ -16,9 +16,9 @@ from pytest_k8sha.results.not_checked import gaps, missing_rights
 from pytest_k8sha.results.overview import releases
 from pytest_k8sha.results.overview.priorities import ESSENTIAL, EXPLANATION, EXTRA, status
 from pytest_k8sha.results.rehearsals import answer
+from pytest_k8sha.results.rehearsals.check_ids import STANDBY_REHEARSAL
 from pytest_k8sha.results.screen import ScreenSection, cut, first_sentences, wrap
 from pytest_k8sha.results.threshold import is_open
-from pytest_k8sha.whatif.selection import STANDBY_REHEARSAL
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.model import ReportModel, Result

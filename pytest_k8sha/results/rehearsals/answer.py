@@ -18,8 +18,12 @@ from pytest_k8sha.results.dependencies.text import block_on_hang, depend_on
 from pytest_k8sha.results.labels import listed
 from pytest_k8sha.results.model import WORST_FIRST, Finding, ReportModel, Result, severity_rank
 from pytest_k8sha.results.rehearsals import rows
+from pytest_k8sha.results.rehearsals.check_ids import (
+    RECOVERY_CHECKS,
+    STANDBY_CREDENTIALS,
+    STANDBY_REHEARSAL,
+)
 from pytest_k8sha.results.shared_values import shared
-from pytest_k8sha.whatif.selection import RECOVERY_CHECKS, STANDBY_CREDENTIALS, STANDBY_REHEARSAL
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.dependencies.graph import DependencyMap

@@ -12,9 +12,9 @@ from pytest_k8sha.core.text import one_line, plural, printable, shorten
 from pytest_k8sha.results.dependencies.text import POSSIBLE
 from pytest_k8sha.results.labels import listed
 from pytest_k8sha.results.rehearsals.answer import Sentence, answers, loses_cluster
+from pytest_k8sha.results.rehearsals.check_ids import STANDBY_REHEARSAL
 from pytest_k8sha.results.rehearsals.heat_map import VERDICT_STATES, Column, Grid, HeatMap
 from pytest_k8sha.results.screen import COLUMNS, ScreenSection, wrap
-from pytest_k8sha.whatif.selection import STANDBY_REHEARSAL
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.model import ReportModel

@@ -12,11 +12,11 @@ from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.runtime.unexpected_errors import describe_unexpected
 from pytest_k8sha.plugin.collection.bundled_suites import runs_only_suites, runs_whole_suite
 from pytest_k8sha.plugin.item_state import case_of
+from pytest_k8sha.results.rehearsals.check_ids import STANDBY_REHEARSAL
 from pytest_k8sha.whatif.copies import Copies
 from pytest_k8sha.whatif.selection import (
     DEFAULT_REHEARSALS,
     DRY_RUN_CHECKS,
-    STANDBY_REHEARSAL,
     WhatIf,
 )
 

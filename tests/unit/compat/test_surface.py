@@ -26,6 +26,9 @@ WIDER: dict[str | None, str] = {
 SAFER_DEFAULTS = {"k8sha nightly --keep"}
 """Options whose old default did harm. docs/upgrading.md has the step for each."""
 
+MOVED = {"pytest_k8sha.rules.tenancy.guests.access:Access": "pytest_k8sha.extension:Access"}
+"""Names that an example imported from a private module. docs/upgrading.md has the step for each."""
+
 
 def holds(broken: Iterable[str]) -> None:
     """Fails with every line."""
@@ -83,7 +86,8 @@ def missing(path: str) -> str | None:
 
 
 def test_the_names_of_the_api_reference_import(promised: Any) -> None:
-    holds(filter(None, map(missing, promised["names"])))
+    names = [MOVED.get(name, name) for name in promised["names"]]
+    holds(filter(None, map(missing, names)))
 
 
 def test_hooks_give_what_they_gave(promised: Any) -> None:
