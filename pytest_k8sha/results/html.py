@@ -24,7 +24,7 @@ from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.core.text import plural
-from pytest_k8sha.results import copies, labels, searches
+from pytest_k8sha.results import changes, copies, labels, searches
 from pytest_k8sha.results.answers import text as answers_text
 from pytest_k8sha.results.answers.questions import is_nothing_broken, report_answers
 from pytest_k8sha.results.dependencies import drawing
@@ -44,6 +44,7 @@ from pytest_k8sha.results.model import (
     together,
 )
 from pytest_k8sha.results.not_checked import prerequisites, skipped
+from pytest_k8sha.results.not_checked.reasons import by_reason
 from pytest_k8sha.results.overview.affected import affected_names
 from pytest_k8sha.results.problems import Problem, problems, todo_list
 from pytest_k8sha.results.problems.problem_headline import problem_headline
@@ -51,7 +52,7 @@ from pytest_k8sha.results.recovery import text as recovery_text
 from pytest_k8sha.results.recovery.standby import standby_answers
 from pytest_k8sha.results.recovery.table import recovery_table
 from pytest_k8sha.results.rehearsals import answer, heat_map
-from pytest_k8sha.results.sections import user_tests
+from pytest_k8sha.results.sections import banners, user_tests
 from pytest_k8sha.results.sections.availability import section
 from pytest_k8sha.results.sections.fleet import fleet
 from pytest_k8sha.results.sections.problem_chart import chart
@@ -60,7 +61,6 @@ from pytest_k8sha.results.sections.timeline import called, interval, measured
 from pytest_k8sha.results.sections.todo_view import TEXT_LIMIT, todo_view
 from pytest_k8sha.results.sections.todo_view import cut as cut
 from pytest_k8sha.results.sections.usage import usages
-from pytest_k8sha.results.summary import by_reason
 
 if TYPE_CHECKING:
     from jinja2 import Environment
@@ -181,7 +181,7 @@ def render_parts(
 
     template = _environment().get_template("report.html.j2")
     return template.generate(
-        _overview(model, comparison, todo.ranked),
+        _overview(model, comparison, todo.ranked, exceptions),
         **_assets(),
         todo=todo,
         problem_data=Markup(todo.data),  # noqa: S704 - JSON without "<"
@@ -206,7 +206,6 @@ def render_parts(
         heat_map=heat_map,
         maps=maps,
         usages=usages(model.results),
-        fleet=fleet(model.results),
         made=clock.wall(),
         version=__version__,
     )
@@ -223,13 +222,22 @@ def _search_tables(tables: Iterable[Shown]) -> list[tuple[Result, Drawn]]:
 
 
 def _overview(
-    model: ReportModel, comparison: Comparison | None, every: list[Problem]
+    model: ReportModel,
+    comparison: Comparison | None,
+    every: list[Problem],
+    exceptions: Exceptions | None = None,
 ) -> dict[str, Any]:
     """Returns the template variables that the page and the printable summary share."""
     answers = report_answers(model)
     is_healthy = bool(answers) and is_nothing_broken(model, every)
+    members = fleet(model.results)
     return {
         "model": model,
+        "fleet": members,
+        "banners": [
+            *banners.about_record(model),
+            *banners.about_results(model, members, exceptions),
+        ],
         "run_answers": answers,
         "nothing_broken": answers_text.NOTHING_BROKEN if is_healthy else "",
         "affected_names": affected_names,
@@ -291,7 +299,7 @@ def render_summary(model: ReportModel, comparison: Comparison | None = None) -> 
         suggestions=todo_list(problem for problem in unaccepted if problem.suggestion),
         critical=critical,
         other=other,
-        skipped=skipped.lines(model, 8)[1:],
+        skipped=skipped.lines(model, 8),
     )
 
 
@@ -341,6 +349,7 @@ def _environment() -> Environment:
         advice=labels.advice,
         bar=_bar,
         called=called,
+        change_text=changes,
         command=commands.command,
         copy_notice=copies.notice,
         first_seen=labels.first_seen,

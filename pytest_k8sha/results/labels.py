@@ -308,3 +308,15 @@ def figure(value: object) -> str:
     if abs(value) >= 10_000:
         return f"{value:,.0f}"
     return f"{value:.4g}"
+
+
+def verdicts(cluster: ClusterView) -> str:
+    """Returns the totals of a cluster, such as ``2 of 6 checked, all passed; 4 not evaluated``."""
+    totals = cluster.totals
+    rest = [
+        (totals.inconclusive, "inconclusive"),
+        (totals.not_evaluated, "not evaluated"),
+        (cluster.unjudged, "not run"),
+    ]
+    counts = ", ".join(f"{count:,} {label}" for count, label in rest if count)
+    return judged_on(cluster) + (f"; {counts}" if counts else "")

@@ -15,14 +15,19 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.text import one_line, plural
-from pytest_k8sha.results import copies, summary
+from pytest_k8sha.results import copies
 from pytest_k8sha.results.answers import text as answers_text
 from pytest_k8sha.results.answers.questions import is_nothing_broken, report_answers
 from pytest_k8sha.results.fixes.fix_plan import can_be_printed
-from pytest_k8sha.results.labels import headline, judged, judged_on
+from pytest_k8sha.results.labels import headline, judged, judged_on, unjudged_critical, verdicts
 from pytest_k8sha.results.not_checked import gaps
 from pytest_k8sha.results.overview import releases
-from pytest_k8sha.results.overview.changes import accepted, changes
+from pytest_k8sha.results.overview.changes import (
+    accepted,
+    accepted_lines,
+    change_lines,
+    since_earlier,
+)
 from pytest_k8sha.results.overview.entries import Entries
 from pytest_k8sha.results.overview.entries import reference as reference
 from pytest_k8sha.results.overview.footer import FOOTER_ROWS, Footer
@@ -137,21 +142,19 @@ class Overview:
         """Returns all that follows the list."""
         return self._footer(self._shown()).lines()
 
-    def details(self) -> list[str]:
-        """Returns what `lines` shows, with the suggestions and without a limit on the rows, for ``--details``."""
+    def details(self, *, with_entries: bool = True) -> list[str]:
+        """Returns what `lines` shows, with the suggestions and without a limit on the rows, for ``--details``.
+        A caller that lists the findings itself leaves out the entries."""
         model = self.model
         outcome = [f"{self._headline()}."]
-        outcome += [f"{c.label}: {summary.verdicts(c)}" for c in model.shown_clusters]
-        notice = copies.notice(model)
-        if notice:
-            outcome.append(notice)
+        outcome += [f"{c.label}: {verdicts(c)}" for c in model.shown_clusters]
+        outcome += filter(None, [copies.notice(model), unjudged_critical(model)])
 
-        no_limit = len(model.results) + 1_000_000
         last = []
         if self.earlier:
-            last += summary.changes(model, self.earlier, no_limit)
+            last += change_lines(model, self.earlier)
         if self.exceptions:
-            last += summary.accepted(self.exceptions, no_limit)
+            last += accepted_lines(self.exceptions)
         last += Notices(model).leftovers()
         last += self.closing
 
@@ -159,7 +162,8 @@ class Overview:
         lines += _longest(self._opening())
         lines += map(one_line, outcome)
         lines += _longest(answer_text.parts(model, ESSENTIAL, self.arguments))
-        lines += _longest(self._entries().parts(self._items))
+        if with_entries:
+            lines += _longest(self._entries().parts(self._items))
         lines.append("")
         lines += standby_text.details(standby_answers(model))
         lines += recovery_text.details(recovery_table(model))
@@ -259,7 +263,7 @@ class Overview:
         yield outages_part(self.model)
 
         yield ScreenSection([(EXPLANATION, [""])])
-        yield from changes(self.model, self.earlier)
+        yield from since_earlier(self.model, self.earlier)
         yield from accepted(self.exceptions)
         yield from Notices(self.model, self.arguments).after_answers(only_errors=bool(shown))
 
@@ -268,7 +272,7 @@ class Overview:
     ) -> Iterator[ScreenSection]:
         notices = Notices(self.model, self.arguments)
         yield from notices.warnings(inconclusive_rows=inconclusive_rows, only_errors=only_errors)
-        yield from changes(self.model, self.earlier)
+        yield from since_earlier(self.model, self.earlier)
         yield from accepted(self.exceptions)
         yield from notices.notes()
 

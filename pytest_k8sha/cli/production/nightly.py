@@ -423,15 +423,12 @@ def _show(outcome: NightOutcome, out: Path, arguments: str, *, details: bool) ->
     After an error of the run, it prints everything, because the records in ``out`` may be missing.
     """
     from pytest_k8sha.nightly import message
-    from pytest_k8sha.results import summary, terminal
-    from pytest_k8sha.results.recovery import text as recovery_text
-    from pytest_k8sha.results.recovery.table import recovery_table
+    from pytest_k8sha.results import terminal
 
     report = [] if outcome.errors else [f"report: {out / 'index.html'}"]
     if details or outcome.errors:
-        accepted = summary.accepted(outcome.exceptions) if outcome.exceptions else []
-        lines = [*summary.lines(outcome.model, 0), *outcome.model.notes, *accepted, *report]
-        lines += ["", *recovery_text.details(recovery_table(outcome.model))]
+        overview = terminal.Overview(outcome.model, None, outcome.exceptions, arguments, report)
+        lines = [*overview.details(with_entries=False), ""]
         lines += [message.title(outcome), *message.lines(outcome)]
     else:
         lines = message.screen(outcome, arguments, report, terminal.ROWS - OTHER_ROWS - _INDEX_ROWS)

@@ -17,7 +17,7 @@ from pytest_k8sha.results.problems import Problem, TodoItem, problems, todo_list
 from pytest_k8sha.results.recovery.standby import standby_answers
 from pytest_k8sha.results.recovery.table import recovery_table
 from pytest_k8sha.results.rehearsals.rows import tables_for_output
-from pytest_k8sha.results.summary import worst
+from pytest_k8sha.results.worst import worst
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.dependencies.graph import DependencyMap

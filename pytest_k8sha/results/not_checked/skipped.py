@@ -19,18 +19,17 @@ def results(model: ReportModel) -> list[Result]:
     )
 
 
-def lines(model: ReportModel, limit: int = 5) -> list[str]:
-    """Returns the lines for the terminal. A check that skipped every subject is listed as not evaluated instead."""
+def lines(model: ReportModel, limit: int) -> list[str]:
+    """Returns the lines for the printed summary. A check that skipped every subject is listed as not evaluated instead."""
     partial = [result for result in results(model) if result.verdict is not Verdict.NOT_EVALUATED]
-    text = [f"  {_line(result)}" for result in partial[:limit]]
+    text = [_line(result) for result in partial[:limit]]
     rest = partial[limit:]
     if rest:
         names = ", ".join(dict.fromkeys(result.name for result in rest))
         text.append(
-            "  " + _cut(f"and {plural(len(rest), 'more result')}, which the report lists: {names}")
+            _cut(f"and {plural(len(rest), 'more result')}, which the report lists: {names}")
         )
-
-    return ["skipped subjects:", *text] if text else []
+    return text
 
 
 def _line(result: Result) -> str:

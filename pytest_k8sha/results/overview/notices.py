@@ -9,10 +9,11 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.reason_code import ReasonCode
 from pytest_k8sha.core.text import plural
-from pytest_k8sha.results import copies, summary
+from pytest_k8sha.results import copies
 from pytest_k8sha.results.dependencies import unobserved
 from pytest_k8sha.results.labels import listed
 from pytest_k8sha.results.not_checked import gaps, missing_rights
+from pytest_k8sha.results.not_checked.reasons import by_reason
 from pytest_k8sha.results.overview import releases
 from pytest_k8sha.results.overview.priorities import ESSENTIAL, EXPLANATION, EXTRA, status
 from pytest_k8sha.results.rehearsals import answer
@@ -146,7 +147,7 @@ class Notices:
     def _not_evaluated(self) -> Iterator[ScreenSection]:
         """Yields the first five reasons why an expected verdict is missing. Only the first always gets a row."""
         for number, (reason, results) in enumerate(
-            summary.by_reason(self._unexpectedly_not_evaluated())[:5]
+            by_reason(self._unexpectedly_not_evaluated())[:5]
         ):
             names = list(dict.fromkeys(result.name for result in results))
             text = f"not evaluated: {listed(names, 2)}: {reason}"

@@ -10,7 +10,7 @@ from pytest_k8sha.core.text import plural
 from pytest_k8sha.results.model import WORST_FIRST, ReportModel, Result, Totals
 from pytest_k8sha.results.sections.timeline import Timeline
 from pytest_k8sha.results.sections.timeline_svg import Picture, draw
-from pytest_k8sha.results.summary import Worst, worst
+from pytest_k8sha.results.worst import Worst, worst
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.model import Verdict

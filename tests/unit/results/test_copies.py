@@ -11,7 +11,7 @@ from pytest_k8sha.audits import oscal
 from pytest_k8sha.drills import controls
 from pytest_k8sha.nightly.baseline import ClusterBaseline, changes
 from pytest_k8sha.nightly.history.fault_table.table import Collector
-from pytest_k8sha.results import as_json, html, summary
+from pytest_k8sha.results import as_json, html
 from pytest_k8sha.results.findings import offenders
 from pytest_k8sha.results.fixes.fix_plan import Target
 from pytest_k8sha.results.formats import exports
@@ -53,7 +53,7 @@ def test_every_output_has_the_mark(
     outputs = {
         "terminal": Overview(model).lines(),
         "details": Overview(model).details(),
-        "nightly": summary.lines(model),
+        "nightly": Overview(model).details(with_entries=False),
         "html": html.render(model),
         "pdf": html.render_summary(model),
         "json": as_json(model),

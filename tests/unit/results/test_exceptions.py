@@ -25,7 +25,9 @@ from pytest_k8sha.results.findings import offenders
 from pytest_k8sha.results.html import render
 from pytest_k8sha.results.labels import headline
 from pytest_k8sha.results.model import ReportModel
-from pytest_k8sha.results.summary import accepted, lines
+from pytest_k8sha.results.overview.changes import accepted_lines
+from pytest_k8sha.results.terminal import Overview
+from pytest_k8sha.results.worst import worst
 from tests.unit.results.test_findings import NEW, NO_BUDGET, WEB, failed, model_of
 from tests.unit.results.test_model import result
 
@@ -52,7 +54,7 @@ def test_an_accepted_finding_is_shown_as_accepted() -> None:
         "not evaluated",
         "Every finding is accepted: 1 failed check, 1 check passed",
     )
-    assert lines(model) == [f"{said.text}.", "east: 2 checked, 1 failed, 1 of them accepted"]
+    assert "east: 2 checked, 1 failed, 1 of them accepted" in Overview(model).details()
     page = render(model, None, outcome)
     assert "until 2027-02-01, by shop-team: one replica by design" in page
     data = json.loads(json.dumps(as_json(model, None, outcome)))
@@ -97,10 +99,7 @@ def test_a_star_stands_for_any_text_and_covers_no_other_cause() -> None:
     outcome = judged(model, subject="Deployment shop/*")
     assert [offender.subject for offender, _ in outcome.accepted] == [WEB, NEW]
     assert (model.results[0].accepted, model.results[0].open_subjects) == (False, 2)
-    assert (
-        "high  AVL-PDB-001  east  Deployment shop/db: its budget lets 0 go (and 1 more)"
-        in lines(model)
-    )
+    assert [(row.subject, row.more) for row in worst(model)] == [("Deployment shop/db", 1)]
 
 
 @pytest.mark.parametrize(
@@ -137,7 +136,7 @@ def test_a_record_cannot_say_that_its_findings_are_accepted() -> None:
 def test_exceptions_that_have_ended_or_cover_nothing_are_reported() -> None:
     """With the reason: repaired, not judged, or broken for another cause."""
     ended = judged(model_of(failed(WEB)), until="2026-12-01")
-    assert f"expired on 2026-12-01 (shop-team): AVL-PDB-001 on east: {WEB}" in accepted(ended)
+    assert f"expired on 2026-12-01 (shop-team): AVL-PDB-001 on east: {WEB}" in accepted_lines(ended)
     for model, why in (
         (
             model_of(result("passed", "AVL-PDB-001")),
@@ -154,7 +153,7 @@ def test_exceptions_that_have_ended_or_cover_nothing_are_reported() -> None:
     ):
         outcome = judged(model)
         assert [reason for _, reason in outcome.unused] == [why]
-        assert why in accepted(outcome)[-1]
+        assert why in accepted_lines(outcome)[-1]
         assert why in render(model, None, outcome)
 
 

@@ -12,7 +12,7 @@ from pytest_k8sha.results.findings import History, cause_of, offenders, stable
 from pytest_k8sha.results.html import render
 from pytest_k8sha.results.merge import merge
 from pytest_k8sha.results.model import ReportModel
-from pytest_k8sha.results.summary import lines
+from pytest_k8sha.results.overview.changes import change_lines
 from pytest_k8sha.results.tracking.compare import compare
 from tests.unit.results.test_model import record_of, result
 from tests.unit.workload_sample import inventory, pods, workload
@@ -109,7 +109,7 @@ def test_a_check_that_keeps_failing_reports_new_and_resolved_findings():
 
 
 def test_the_summary_counts_new_and_resolved_findings():
-    summary = lines(model_of(failed(NEW)), earlier=model_of(failed(WEB)))
+    summary = change_lines(model_of(failed(NEW)), model_of(failed(WEB)))
 
     assert "findings: 1 new, 1 resolved, 0 open" in summary
 
@@ -219,7 +219,9 @@ def test_findings_on_another_cluster_with_the_same_name_are_new():
     assert changes.replaced == ["east"]
     assert len(changes.findings_new) == 1
     assert changes.findings_gone == []
-    assert "east is not the same cluster as in the earlier run" in lines(now, earlier=before)
+    assert any(
+        "not the same cluster" in line and "east" in line for line in change_lines(now, before)
+    )
 
 
 def test_a_finding_inherits_no_date_from_another_cluster_with_the_same_name():

@@ -20,10 +20,10 @@ from hypothesis import strategies as st
 from pytest_k8sha import results as reports
 from pytest_k8sha.core.errors import EnvironmentFailure
 from pytest_k8sha.core.safety.hash_chain import Line, Record, RecordFile
-from pytest_k8sha.results import summary
 from pytest_k8sha.results.html import render, render_summary, write
 from pytest_k8sha.results.merge import merge
 from pytest_k8sha.results.problems import problems, todo_list
+from pytest_k8sha.results.terminal import Overview
 from tests.thorough import examples
 
 VOID = {"meta", "br", "hr", "input", "link", "img"}
@@ -424,6 +424,9 @@ def test_skipped_subjects_are_named_whatever_the_verdict() -> None:
         skipping = result(
             verdict=verdict, findings=findings, subjects={verdict: 12, "not evaluated": 1}
         )
-        for text in (Page(page_of(skipping)).text, "\n".join(summary.lines(model_of(skipping)))):
+        for text in (
+            Page(page_of(skipping)).text,
+            "\n".join(Overview(model_of(skipping)).details()),
+        ):
             assert "Kafka bus/main" in text
             assert "its pods cannot be listed" in text

@@ -18,7 +18,7 @@ from pytest_k8sha.results.html import render
 from pytest_k8sha.results.labels import headline
 from pytest_k8sha.results.merge import merge
 from pytest_k8sha.results.model import ReportModel, Totals, together
-from pytest_k8sha.results.summary import lines
+from pytest_k8sha.results.overview.changes import change_lines
 from pytest_k8sha.results.tracking.compare import compare
 
 
@@ -422,7 +422,7 @@ def test_reports_name_the_subjects_that_changed():
     before = without_budget("Deployment shop/till")
     now = without_budget("Deployment shop/cart")
 
-    summary = lines(now, earlier=before)
+    summary = change_lines(now, before)
     html = render(now, compare(now, before))
 
     assert "new: TEN-ACC-001 on east: Deployment shop/cart: has no budget" in summary

@@ -10,7 +10,8 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.results.html import render
 from pytest_k8sha.results.labels import advice, figure, headline, listed, rate
 from pytest_k8sha.results.merge import merge
-from pytest_k8sha.results.summary import lines, worst
+from pytest_k8sha.results.terminal import Overview
+from pytest_k8sha.results.worst import worst
 from tests.unit.results.test_model import record_of, report_of, result
 
 
@@ -124,13 +125,13 @@ def two_of_six_checked():
 
 
 def test_the_summary_explains_the_checks_without_a_verdict(two_of_six_checked):
-    assert lines(two_of_six_checked, 2)[1:] == [
+    assert set(Overview(two_of_six_checked).details()) >= {
         "east: 2 of 6 checked, all passed; 1 inconclusive, 3 not evaluated",
         "not evaluated:",
         f"    2  {NEEDS_NODES}",
         f"    1  {READ_ONLY}",
         "2 critical checks without a verdict: C and D.",
-    ]
+    }
 
 
 def test_low_coverage_is_shown_instead_of_a_pass_rate(two_of_six_checked):
@@ -150,7 +151,7 @@ def test_one_reason_on_several_clusters_is_one_line():
         for name in ("a", "b")
     ]
 
-    assert f"    2  clusters a and b: {reason}" in lines(merge([record_of(*results)]))
+    assert f"    2  clusters a and b: {reason}" in Overview(merge([record_of(*results)])).details()
 
 
 START_ERROR = "etcd did not start; remedy: free its port"
@@ -167,11 +168,10 @@ def test_the_headline_names_a_cluster_that_did_not_start():
 def test_a_cluster_that_did_not_start_is_reported_once_with_its_error():
     model = report_of(result("passed"), cluster_entry=UNUSABLE_WEST)
 
-    assert lines(model)[1:] == [
-        "east: 1 checked, all passed",
-        "west: none of 88 checked; 88 not run",
-        f"  {START_ERROR}",
-    ]
+    lines = Overview(model).details()
+
+    assert lines[1:3] == ["east: 1 checked, all passed", "west: none of 88 checked; 88 not run"]
+    assert sum(START_ERROR in line for line in lines) == 1
     assert START_ERROR in render(model)
 
 
@@ -199,20 +199,24 @@ def test_failures_are_sorted_by_severity_and_then_by_number_of_subjects(four_fai
     assert rows == [("B", 0), ("A", 29), ("C", 3), ("D", 0)]
 
 
-def test_a_failure_is_one_line_with_its_first_finding(four_failures):
-    assert str(worst(four_failures, 2)[1]) == "high  A  east  Pod a/b: broke it (and 29 more)"
+def test_a_failure_has_its_first_finding(four_failures):
+    row = worst(four_failures, 2)[1]
+
+    assert (row.severity, row.cluster, row.subject, row.seen) == (
+        "high",
+        "east",
+        "Pod a/b",
+        "broke\nit",
+    )
 
 
 def test_a_failure_without_findings_shows_its_reason(four_failures):
     assert worst(four_failures, 4)[3].seen == "why not"
 
 
-def test_a_shortened_summary_counts_all_failures(four_failures):
-    summary = lines(four_failures, 2)
-
-    assert summary[0] == "4 checks failed on east, 1 of them critical."
-    assert summary[1] == "east: 5 checked, 4 failed"
-    assert summary[-1] == "and 2 further failures in the report"
+def test_the_summary_counts_all_failures(four_failures):
+    assert headline(four_failures).text == "4 checks failed on east, 1 of them critical"
+    assert "east: 5 checked, 4 failed" in Overview(four_failures).details()
 
 
 def test_each_verdict_has_a_badge():
