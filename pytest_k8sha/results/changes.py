@@ -25,13 +25,18 @@ def counts(comparison: Comparison) -> str:
 def totals(comparison: Comparison) -> list[str]:
     """Counts the verdicts, the measurements and the findings, with those that have not changed."""
     worse = plural(len(comparison.worse), "verdict")
-    verdicts = f"{worse} worse, {len(comparison.better)} better, {len(comparison.gone)} gone, {comparison.same} as before"
+    verdicts = f"{worse} worse, {len(comparison.better)} better, {len(comparison.gone)} gone"
+    verdicts += f", {comparison.same} as before"
 
     moved = plural(len(comparison.figures_worse), "measurement")
-    measurements = f"{moved} of {comparison.compared} worse beyond the error bars, {len(comparison.figures_better)} better"
+    measurements = f"{moved} of {comparison.compared} worse beyond the error bars"
+    measurements += f", {len(comparison.figures_better)} better"
 
     dates = [finding.since[:10] for finding in comparison.findings_known]
-    findings = f"findings: {len(comparison.findings_new)} new, {len(comparison.findings_gone)} resolved, {len(dates)} open"
+    findings = (
+        f"findings: {len(comparison.findings_new)} new, {len(comparison.findings_gone)} resolved"
+    )
+    findings += f", {len(dates)} open"
     if dates:
         findings += f", the oldest since {min(dates)}"
     return [verdicts, measurements, findings]

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -12,24 +10,15 @@ import click
 from pytest_k8sha.cli import console, options
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import UsageError, write_errors
-from pytest_k8sha.core.text import one_line
 from pytest_k8sha.runs import inputs
 
 if TYPE_CHECKING:
-    from pytest_k8sha.nightly.history.fault_table.commands import Command
-    from pytest_k8sha.nightly.history.fault_table.table import Cell, FaultTable
-    from pytest_k8sha.nightly.history.model import History
     from pytest_k8sha.nightly.history.nights import Sources
 
 STORE = "k8sha-records"
 """The default folder of the records of `k8sha nightly`."""
 TRIALS = "k8sha-trials"
 """The default folder of the records of experiments."""
-SERVICES = 20
-"""The maximum rows of the table of service by fault with ``--details``."""
-
-_Section = tuple[str, list[str]]
-"""A sentence and the list that follows it. Either may be empty."""
 
 
 _EPILOG = """
@@ -105,7 +94,7 @@ def history(
     k8sha-trials). It contacts no cluster. The exit code is 0 when the page was written, whatever it shows.
     """
     from pytest_k8sha.core import files, temporary
-    from pytest_k8sha.nightly.history import json_export, page
+    from pytest_k8sha.nightly.history import json_export, page, terminal
     from pytest_k8sha.nightly.history.build import build
 
     # An unset variable, as in `--team "$TEAM"`, must not select every team.
@@ -136,10 +125,15 @@ def history(
 
     result = result.without_suggestions or result
     if details:
-        _show_details(result)
+        for part in terminal.details(result):
+            if isinstance(part, terminal.Table):
+                console.table(part.columns, part.rows)
+            else:
+                console.say(part)
     else:
         filters = commands.options(team=team, namespace=namespace, exceptions=exceptions)
-        _show_screen(result, commands.command("k8sha history --details {} {}", records, filters))
+        command = commands.command("k8sha history --details {} {}", records, filters)
+        console.say("\n".join(terminal.screen(result, command)))
 
     console.say(f"history: {path}")
 
@@ -169,175 +163,3 @@ def _sources(locations: tuple[str, ...], folder: Path) -> Sources:
             f"no record can be read: {' '.join(sources.notes[:3])}", remedy="name another folder"
         )
     return sources
-
-
-def _show_details(result: History) -> None:
-    """Prints every list, the open problems by team, and the table of service by fault."""
-    lines = _opening(result)
-    for heading, entries in _changes(result):
-        lines += [heading, *entries]
-    lines += _warnings(result)
-
-    console.say("\n".join(one_line(line) for line in lines if line))
-    _show_teams(result)
-    _show_faults(result.faults)
-
-
-def _show_screen(result: History, command: str) -> None:
-    """Prints as much as fits one screen. ``command`` prints the details."""
-    from pytest_k8sha.results.screen import ScreenSection, cut, fit, listing
-    from pytest_k8sha.results.terminal import ROWS
-
-    sections: list[_Section] = [(line, []) for line in _opening(result)]
-    sections.append((_team_counts(result), []))
-    sections += _changes(result)
-    sections.append((_fault_counts(result.faults), []))
-    sections.append(("", _warnings(result)))
-
-    parts = []
-    for heading, entries in sections:
-        heading_lines = [cut(heading, 2)] if heading else []
-        parts.append(ScreenSection([(-1, heading_lines)]))
-        parts.append(listing(entries, command))
-    parts.append(ScreenSection([(-1, [f"details: {command}"])]))
-
-    console.say("\n".join(fit(parts, ROWS - 2)))
-
-
-def _opening(result: History) -> list[str]:
-    """Returns the first lines of the output: the headline, the warnings, and the problems by state."""
-    from pytest_k8sha.nightly.history import text
-
-    headline = f"{text.headline(result)}. {text.period(result)}"
-    return [headline, *text.warnings(result), text.states(result)]
-
-
-def _warnings(result: History) -> list[str]:
-    return [f"warning: {note}" for note in result.notes]
-
-
-def _team_counts(result: History) -> str:
-    """Returns the number of open problems of each team. Empty unless there are several teams."""
-    from pytest_k8sha.nightly.history import text
-
-    counts = Counter(text.team(case.team) for case in result.open)
-    if len(counts) < 2:
-        return ""
-    return "By team: " + ", ".join(f"{team} {count:,}" for team, count in counts.most_common())
-
-
-def _show_teams(result: History) -> None:
-    """Prints the table of open problems by team and severity."""
-    from pytest_k8sha.nightly.history import text
-
-    if not result.open:
-        return
-
-    severities = result.severities
-    rows = []
-    for team in result.team_names:
-        counts = Counter(case.severity for case in result.open if case.team == team)
-        by_severity = [counts[severity] for severity in severities]
-        rows.append([one_line(text.team(team)), counts.total(), *by_severity])
-
-    headings = [severity or "unrated" for severity in severities]
-    console.table(["team", "open", *headings], rows)
-
-
-def _changes(result: History) -> Iterator[_Section]:
-    """Yields what changed in the last night, and the exceptions that expire."""
-    from pytest_k8sha.core.text import plural
-    from pytest_k8sha.nightly.history import text
-
-    if result.nights:
-        new = [f"new: {case.title} ({text.place(case)})" for case in result.new]
-        yield text.changes(result), new
-
-        worse = [case for case in result.open if case.state == "worse"]
-        yield "", [f"worse: {case.title} ({case.reason})" for case in worse]
-
-        fixed = [
-            f"{case.state}: {case.title} ({text.place(case)}; {text.duration(case)})"
-            for case in result.fixed
-        ]
-        yield "", fixed
-        yield text.time_to_fix(result.fix_times()[0]), []
-
-    if result.exceptions_file:
-        count = plural(len(result.expiring), "exception")
-        period = plural(result.expiry_days, "day")
-        entries = []
-        for entry in result.expiring:
-            entries.append(f"{entry.label}: {entry.rule.label} ({entry.rule.owner or 'no owner'})")
-        yield f"{count} expired or expiring within {period} ({result.exceptions_file}).", entries
-
-
-def _fault_counts(table: FaultTable) -> str:
-    """Returns a sentence that counts the services that survived a real fault, and those that failed in one."""
-    if not table.rows:
-        return "No record names a workload, so there is no table of service by fault."
-
-    services: Counter[str] = Counter()
-    for row in table.rows:
-        services.update({cell.state for cell in row.cells})
-
-    survived = f"{services['proved']:,} of {len(table.rows):,} services survived one"
-    return f"Real faults: {survived}, and {services['failed']:,} failed in one."
-
-
-def _show_faults(table: FaultTable) -> None:
-    """Prints the table of service by fault. Its cells refer to runs as (r1) and to commands as [1], which follow it."""
-    console.say(_fault_counts(table))
-    numbers = table.commands(SERVICES)
-    runs: dict[tuple[str, str, str], str] = {}
-    rows = []
-    for row in table.rows[:SERVICES]:
-        cells = []
-        for cell in row.cells:
-            text = _last_evidence(cell, runs)
-            cells.append(f"{text} [{numbers[cell.command]}]" if cell.command else text)
-
-        service = f"{row.workload.namespace}/{row.workload.name}"
-        rows.append([one_line(row.cluster), service, *cells])
-
-    if rows:
-        console.table(["cluster", "service", *table.faults], rows)
-
-    for (source, run, detail), label in runs.items():
-        suffix = f" ({detail})" if detail else ""
-        console.say(one_line(f"{label} {source}, {run}{suffix}"))
-
-    _show_commands(numbers)
-    omitted = len(table.rows) - SERVICES
-    if omitted > 0:
-        console.say(f"{omitted:,} more services: see the page, or use --team or --namespace.")
-
-    for note in table.notes:
-        console.say(one_line(note))
-
-
-def _last_evidence(cell: Cell, runs: dict[tuple[str, str, str], str]) -> str:
-    """Returns the date and the label of the run that a cell rests on. Adds a new label to ``runs``."""
-    evidence = cell.evidence
-    if not evidence:
-        return "never"
-
-    detail = evidence.detail if evidence.passed else ""
-    label = runs.setdefault((evidence.source, evidence.run, detail), f"(r{len(runs) + 1})")
-    date = f"{evidence.time:%Y-%m-%d} {label}"
-    return date if evidence.passed else f"FAILED {date}"
-
-
-def _show_commands(numbers: Mapping[Command, int]) -> None:
-    """Prints the numbered commands, and each of their notes once."""
-    if numbers:
-        console.say("These commands fill the cells. They inject real faults:")
-
-    notes: dict[str, list[str]] = {}
-    for command, number in numbers.items():
-        console.say(one_line(f"[{number}] {command.text}"))
-        if command.note:
-            notes.setdefault(command.note, []).append(str(number))
-
-    for note, labels in notes.items():
-        console.say(f"[{', '.join(labels)}] {note}")

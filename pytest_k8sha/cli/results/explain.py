@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
@@ -13,18 +13,14 @@ from pytest_k8sha.cli.results import recorded_run
 from pytest_k8sha.core.catalogue import index_file
 from pytest_k8sha.core.catalogue.check_index import installed_checks
 from pytest_k8sha.core.catalogue.declaration import Catalogue
-from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.registry import has_third_party_systems
 from pytest_k8sha.results import searches
-from pytest_k8sha.results.fixes import fix_plan, fix_text
 from pytest_k8sha.results.model import ReportModel
+from pytest_k8sha.results.overview import explanation
 from pytest_k8sha.results.problems import Problem, problem_lookup, problems
 from pytest_k8sha.results.problems.cause_table import cause_table
-from pytest_k8sha.results.screen import wrap
 from pytest_k8sha.runs import inputs
 
-SHOWN = 20
-"""The most problems that are described in full."""
 _FIELDS = ("title", "severity", "impact", "why", "remedy", "controls")
 
 
@@ -90,16 +86,19 @@ def explain(
         searches.kind_of(matches[0].findings[0]) if matches else search_kinds.get(reference)
     )
     if check:
-        lines = [*_describe_check(checks[check]), *_describe_results(check, model)]
+        lines = [
+            *explanation.describe_check(checks[check]),
+            *explanation.describe_results(check, model),
+        ]
     elif search_kind:
-        lines = list(_describe_search_kind(search_kind))
+        lines = list(explanation.describe_search_kind(search_kind))
     else:
-        lines = list(_describe_cause(reference, described, has_problems=bool(matches)))
+        lines = list(explanation.describe_cause(reference, described, has_problems=bool(matches)))
 
     if model.runs and not check and not matches:
         lines.append("the run has no problem with this cause")
 
-    lines += _describe_problems(matches, model, arguments)
+    lines += explanation.describe_problems(matches, model, arguments)
     for line in lines:
         console.say(line)
 
@@ -147,121 +146,3 @@ def _catalogue(paths: Sequence[Path]) -> dict[str, dict[str, Any]]:
     from pytest_k8sha.lint import reference
 
     return reference.descriptions() | checks
-
-
-def _label(name: str) -> str:
-    return f"{name}:".ljust(13)
-
-
-def _describe_check(check: dict[str, Any]) -> Iterator[str]:
-    facts = ", ".join(f"{key} {check[key]}" for key in ("severity", "impact") if check[key])
-    heading = f"{check['id']} ({facts})" if facts else check["id"]
-    yield from wrap(heading)
-
-    verb = "finds" if check["id"].startswith("LNT-") else "checks that"
-    texts = {
-        verb: check["title"],
-        "why": check["why"],
-        "remedy": check["remedy"],
-        "controls": ", ".join(check["controls"]),
-    }
-    for name, text in texts.items():
-        if text:
-            yield from wrap(text, _label(name))
-
-
-def _describe_cause(
-    cause: str, checks: list[dict[str, Any]], *, has_problems: bool
-) -> Iterator[str]:
-    """Describes the first check in full, since it shows the cause, and names the others."""
-    if not checks:
-        return
-
-    first, *others = checks
-    if has_problems:
-        remedy = ""  # each problem has its own, which is more specific
-    else:
-        remedy = cause_table().causes[cause].remedy or first["remedy"]
-
-    yield from _describe_check(first | {"remedy": remedy})
-    for check in others:
-        yield from wrap(f"{check['id']}: {check['title']}", _label("also fails"))
-
-
-def _describe_search_kind(kind: searches.ProblemKind) -> Iterator[str]:
-    yield f"{kind.cause} (severity {kind.severity}, found by a fault search)"
-    yield from wrap(kind.why, _label("why"))
-
-
-def _describe_results(check: str, model: ReportModel) -> Iterator[str]:
-    """Yields the verdict of a check on each cluster of the run."""
-    results = [result for result in (*model.results, *model.absent) if result.name == check]
-    for result in results:
-        where = f" on {result.cluster}" if result.cluster else ""
-        # The problems that follow are the reason for a failure.
-        reason = "" if result.verdict is Verdict.FAILED else f": {result.reason}"
-        yield from wrap(f"{result.verdict}{where}{reason}", _label("result"))
-
-    if model.runs and not results:
-        yield f"{_label('result')}the run did not include this check"
-
-
-def _describe_problems(
-    problems: Sequence[Problem], model: ReportModel, arguments: str
-) -> Iterator[str]:
-    first_with_remedy: dict[str, Problem] = {}
-    for problem in problems[:SHOWN]:
-        remedy = problem.remedy
-        first = first_with_remedy.setdefault(remedy, problem)
-        if problem.call and first is not problem:
-            remedy = f"the same as for {first.id}"
-
-        yield ""
-        yield from _describe_problem(problem, remedy, model)
-
-    if len(problems) > SHOWN:
-        yield f"\nand {len(problems) - SHOWN:,} more: `k8sha findings{arguments}` lists them"
-    if problems:
-        yield f"\nto accept one: k8sha accept ID --until DATE --reason TEXT{arguments}"
-
-
-def _describe_problem(problem: Problem, remedy: str, model: ReportModel) -> Iterator[str]:
-    """Yields the title of a problem, its facts, its findings, its remedy and its patch."""
-    yield from wrap(problem.title, suffix=f" [{problem.id}]")
-
-    facts: list[str] = ["suggestion" if problem.suggestion else problem.label]
-    if problem.severity:
-        facts.append(problem.severity)
-    if problem.call:
-        facts.append(f"caller {problem.object}")
-    if problem.cluster:
-        facts.append(f"cluster {problem.cluster}")
-    if problem.team:
-        facts.append(f"team {problem.team}")
-    facts += [f"cause {problem.cause}", f"since {problem.since[:10]}"]
-    yield from wrap("; ".join(facts), "  ")
-
-    for part in problem.parts:
-        yield from wrap(part.title, "  includes: ", suffix=f" [{part.id}]")
-        # The remedy of a root cause replaces those of its parts, and patches are printed below.
-        has_own_step = not problem.is_root_cause and not part.fix and part.remedy != remedy
-        if has_own_step:
-            yield from wrap(part.remedy, "    remedy: ")
-
-    for finding in problem.findings[:SHOWN]:
-        text = ": ".join(part for part in (finding.check, finding.subject, finding.seen) if part)
-        accepted = f" (accepted {finding.accepted})" if finding.accepted else ""
-        yield from wrap(text + accepted, "  - ")
-    if len(problem.findings) > SHOWN:
-        yield f"  - and {len(problem.findings) - SHOWN:,} more findings, which --json lists"
-
-    if remedy:
-        yield from wrap(remedy, "  remedy: ")
-    if problem.no_fix_reason:
-        yield from wrap(problem.no_fix_reason, "  no patch: ")
-    if problem.replay:
-        yield f"  {fix_text.replay_line(problem)}"
-
-    for step in fix_plan.plan([problem], model).steps:
-        for line in fix_plan.change_lines(step):
-            yield f"  {line}"

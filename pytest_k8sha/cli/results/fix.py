@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import click
 
@@ -13,7 +13,7 @@ from pytest_k8sha.cli.results import recorded_run
 from pytest_k8sha.core.errors import UsageError, write_errors
 
 if TYPE_CHECKING:
-    from pytest_k8sha.results.fixes.fix_plan import FixStep, Plan
+    from pytest_k8sha.results.fixes.fix_plan import Plan
     from pytest_k8sha.results.fixes.fix_sources import SourceFolder
     from pytest_k8sha.results.model import ReportModel
     from pytest_k8sha.results.problems import Problem
@@ -95,7 +95,7 @@ def fix(
     """
     from pytest_k8sha.core import commands
     from pytest_k8sha.core.text import plural
-    from pytest_k8sha.results.fixes import fix_plan, fix_sources
+    from pytest_k8sha.results.fixes import fix_output, fix_plan, fix_sources
 
     model, arguments = recorded_run.read(records, exceptions, team, namespace)
     clusters = options.split(cluster)
@@ -121,17 +121,20 @@ def fix(
     folders = fix_sources.folders(plan) if out else []
     paths = _write(plan, folders, out) if out else []
     if as_json:
-        _dump(plan, model, paths, [_folder_as_json(folder, out) for folder in folders if out])
+        console.dump(fix_output.as_json(plan, model, paths, folders, out))
         return
 
-    summary = _summary(plan, accepted=len(matches) - len(unaccepted))
+    summary = fix_output.summary(plan, accepted=len(matches) - len(unaccepted))
     notes = [summary, *recorded_run.caveats(model, arguments)]
     if left_out := len(unaccepted) - len(selected):
         filters = commands.options(cluster=",".join(clusters), context=context)
         command = commands.command("k8sha fix --suggestions {} {}", list(references), filters)
         notes.append(f"{plural(left_out, 'suggestion')} left out: {command.rstrip()}{arguments}")
 
-    lines = _written_lines(plan, paths, folders, out, notes) if out else _plan_lines(plan, notes)
+    if out:
+        lines = fix_output.written_lines(plan, paths, folders, out, notes)
+    else:
+        lines = fix_output.plan_lines(plan, notes)
     for line in lines:
         console.say(line.replace("\n", " "))
 
@@ -202,92 +205,3 @@ def _write(plan: Plan, folders: Sequence[SourceFolder], out: Path) -> list[Path]
             path.parent.mkdir(parents=True, exist_ok=True)
             files.write(path, text, mode=0o755 if text.startswith("#!") else 0o644)
     return paths
-
-
-def _summary(plan: Plan, accepted: int) -> str:
-    """Returns the closing line, which counts the fixes and the problems without one."""
-    from pytest_k8sha.core.text import plural
-
-    counts = [plural(len(plan.steps), "fix", "fixes"), f"{len(plan.decisions):,} without a patch"]
-    if accepted:
-        counts.append(f"{accepted:,} accepted and left out")
-    return f"{', '.join(counts)}. Nothing was changed on a cluster."
-
-
-def _written_lines(
-    plan: Plan, paths: Sequence[Path], folders: Sequence[SourceFolder], out: Path, notes: list[str]
-) -> Iterator[str]:
-    """Yields the output with ``--out``, where the files have the patches."""
-    for step in plan.steps:
-        for warning in step.warnings:
-            yield f"warning: step {step.number}: {warning}"
-
-    for path in paths:
-        yield f"wrote {path}"
-
-    for folder in folders:
-        yield f"wrote {out / folder.path}/ with the patches for {folder.source}: {', '.join(folder.files)}"
-        for number in folder.left_out:
-            yield f"warning: it lacks step {number}: apply the others, then run the checks again"
-    yield from notes
-
-
-def _plan_lines(plan: Plan, notes: list[str]) -> Iterator[str]:
-    """Yields the output without ``--out``: the patches, the problems without one, and the notes as comments."""
-    from pytest_k8sha.results.fixes import fix_plan
-
-    for step in plan.steps:
-        yield from fix_plan.step_lines(step)
-        yield ""
-
-    yield from fix_plan.decision_lines(plan.decisions)
-    if plan.decisions:
-        yield ""
-
-    if any(change.patch_field for step in plan.steps for change in step.changes):
-        yield "# With --out, each Helm release, Flux object or Argo CD Application gets one folder with its patches."
-
-    for note in notes:
-        yield f"# {note}"
-
-
-def _dump(
-    plan: Plan, model: ReportModel, paths: Sequence[Path], folders: list[dict[str, Any]]
-) -> None:
-    """Prints the plan as JSON."""
-    from pytest_k8sha.results.formats.json_export import problems_as_json
-
-    steps = [_step_as_json(step) for step in plan.steps]
-    decisions = problems_as_json(plan.decisions, model)["problems"]
-    console.dump({"fixes": steps, "decisions": decisions, "files": paths, "folders": folders})
-
-
-def _folder_as_json(folder: SourceFolder, out: Path) -> dict[str, Any]:
-    return {
-        "source": folder.source,
-        "cluster": folder.target.name,
-        "path": out / folder.path,
-        "files": list(folder.files),
-        "steps_left_out": folder.left_out,
-    }
-
-
-def _step_as_json(step: FixStep) -> dict[str, Any]:
-    from pytest_k8sha.results.fixes import fix_text
-
-    partial = [problem.id for problem in step.problems if fix_text.unresolved(problem)]
-    rehearsals = {problem.id: str(problem.rehearsal.verdict) for problem in step.problems}
-    changes = [{**vars(change), "command": step.target.command(change)} for change in step.changes]
-    return {
-        "problem": step.problem.id,
-        "problems": [problem.id for problem in step.problems],
-        "suggestions": [problem.id for problem in step.problems if problem.suggestion],
-        "partial": partial,
-        "rehearsals": rehearsals,
-        "title": step.problem.title,
-        "cluster": step.target.name,
-        "context": step.target.context,
-        "summary": step.summary,
-        "warnings": step.warnings,
-        "changes": changes,
-    }

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.grouping import grouped
@@ -138,3 +138,32 @@ def _name(result: Result, model: ReportModel) -> str:
     if model.has_several_clusters and result.cluster:
         return f"{result.name} on {result.cluster}"
     return result.name
+
+
+def as_json(model: ReportModel) -> dict[str, Any]:
+    """Returns what limits the run: warnings about records and clusters, and the results without a complete verdict."""
+    warnings = list(unreliable(model))
+    warnings += [cluster.problem for cluster in model.clusters if cluster.problem]
+
+    results = [
+        *model.with_verdict(Verdict.INCONCLUSIVE),
+        *model.with_verdict(Verdict.NOT_EVALUATED),
+        *partly_checked(model),
+    ]
+    return {
+        "warnings": warnings,
+        "without_verdict": [_result_as_json(result) for result in results],
+    }
+
+
+def _result_as_json(result: Result) -> dict[str, Any]:
+    without_verdict = {Verdict.INCONCLUSIVE, Verdict.NOT_EVALUATED}
+    subjects = [finding for finding in result.findings if finding.verdict in without_verdict]
+    return {
+        "check": result.name,
+        "cluster": result.cluster,
+        "severity": result.severity,
+        "verdict": str(result.verdict),
+        "reason": result.unfinished or result.reason,
+        "subjects": [finding.as_dict() for finding in subjects],
+    }

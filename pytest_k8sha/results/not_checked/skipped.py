@@ -20,7 +20,7 @@ def results(model: ReportModel) -> list[Result]:
 
 
 def lines(model: ReportModel, limit: int) -> list[str]:
-    """Returns the lines for the printed summary. A check that skipped every subject is listed as not evaluated instead."""
+    """Returns the lines for the printed summary, which lists a check that skipped every subject as not evaluated."""
     partial = [result for result in results(model) if result.verdict is not Verdict.NOT_EVALUATED]
     text = [_line(result) for result in partial[:limit]]
     rest = partial[limit:]

@@ -1,7 +1,7 @@
 """The to-do list as the page shows it.
 
 The first problems of each entry are HTML, which needs no script. All problems are also in one JSON document, from which
-the page's script searches, filters and displays them. Both are made from the same `ProblemParagraph` tuples.
+the page's script searches, filters and displays them. Both are made from the same `Paragraph` tuples.
 """
 
 from __future__ import annotations
@@ -9,15 +9,21 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import commands
-from pytest_k8sha.core.text import plural
-from pytest_k8sha.results.dependencies.text import POSSIBLE, depend_on
 from pytest_k8sha.results.fixes import fix_text
 from pytest_k8sha.results.fixes.fix_plan import Target
 from pytest_k8sha.results.model import ReportModel, severity_rank
-from pytest_k8sha.results.problems import Consequence, Problem, TodoItem, first_entries, problems
+from pytest_k8sha.results.problems import (
+    Consequence,
+    Problem,
+    TodoItem,
+    details,
+    first_entries,
+    problems,
+)
+from pytest_k8sha.results.problems.details import Paragraph
 from pytest_k8sha.results.problems.grouping import todo_items
 
 if TYPE_CHECKING:
@@ -53,19 +59,8 @@ def cut(text: object, limit: int = TEXT_LIMIT) -> str:
     return min(full, short, key=len)  # the note may be longer than the text that it replaces
 
 
-class ProblemParagraph(NamedTuple):
-    """One labelled paragraph of a problem. ``kind`` is text, warning, code or finding. A finding's label is a check."""
-
-    kind: str
-    label: str
-    text: str
-    note: str = ""
-
-
 _NO_DETAILS = [
-    ProblemParagraph(
-        "text", "Details", "This page has no room for them. `k8sha explain ID` shows them."
-    )
+    Paragraph("text", "Details", "This page has no room for them. `k8sha explain ID` shows them.")
 ]
 
 
@@ -75,7 +70,7 @@ class Row:
 
     problem: Problem
     label: str
-    parts: list[ProblemParagraph] = field(default_factory=lambda: _NO_DETAILS)
+    parts: list[Paragraph] = field(default_factory=lambda: _NO_DETAILS)
 
 
 @dataclass
@@ -253,7 +248,7 @@ def _fill(
     # Then their details.
     html_size = 0
     patches: dict[str, str] = {}
-    paragraphs: dict[ProblemParagraph, ProblemParagraph] = {}
+    paragraphs: dict[Paragraph, Paragraph] = {}
     for (position, number, row), record in zip(rows, records, strict=False):
         entry = entries[number]
         if texts.size < DATA_BUDGET:
@@ -286,99 +281,64 @@ def _index_record(entry_number: int, row: Row, texts: _Texts) -> list[object]:
     return [entry_number, int(p.consequence), severity_rank(p.severity), has_patch, names]
 
 
-def _parts(
-    row: Row, entry: Entry, target: Target, patches: dict[str, str]
-) -> Iterator[ProblemParagraph]:
+def _parts(row: Row, entry: Entry, target: Target, patches: dict[str, str]) -> Iterator[Paragraph]:
     """Yields what the problem's entry does not say already. ``patches`` caches YAML, which is slow to write."""
     problem = row.problem
     item = entry.item
     if item and problem.title != item.title:
-        yield ProblemParagraph(
+        yield Paragraph(
             "text", "Suggestion" if problem.suggestion else "Problem", cut(problem.title)
         )
-    if problem.call:
-        yield ProblemParagraph("text", "Caller", cut(problem.object))
-        # Its end names the calls that had succeeded, so the usual limit is too short.
-        yield ProblemParagraph("text", "Observed", cut(problem.findings[0].seen, PATCH_LIMIT))
-    if problem.dependents:
-        yield ProblemParagraph(
-            "text", "Dependents", cut(depend_on(problem.dependents, limit=10)), POSSIBLE
-        )
-    if problem.remedy and not (item and problem.remedy == item.remedy):
-        yield ProblemParagraph("text", "Remedy", cut(problem.remedy))
+
+    remedy = "" if item and problem.remedy == item.remedy else problem.remedy
+    for paragraph in details.advice(problem, remedy):
+        # Half of a command, or of the reason why there is no patch, would mislead.
+        is_needed_whole = paragraph.text in {problem.replay, problem.no_fix_reason}
+        yield _shortened(paragraph, PATCH_LIMIT if is_needed_whole else TEXT_LIMIT)
 
     yield from _patch_parts(problem, target, patches)
-    if problem.call:
-        yield ProblemParagraph("code", "Replay", cut(problem.replay, PATCH_LIMIT))
-        yield from _test_parts(problem)
-    else:
-        yield from _finding_parts(problem)
-    yield ProblemParagraph("text", "First seen", cut(problem.since[:10]) or "not recorded")
+
+    # The finding of a fault search ends with the calls that had succeeded, so the usual limit is too short.
+    limit = PATCH_LIMIT if problem.call else TEXT_LIMIT
+    for paragraph in details.evidence(problem, FINDINGS):
+        yield _shortened(paragraph, limit)
 
 
-def _patch_parts(
-    problem: Problem, target: Target, patches: dict[str, str]
-) -> Iterator[ProblemParagraph]:
+def _shortened(paragraph: Paragraph, limit: int) -> Paragraph:
+    return paragraph._replace(text=cut(paragraph.text, limit), note=cut(paragraph.note))
+
+
+def _patch_parts(problem: Problem, target: Target, patches: dict[str, str]) -> Iterator[Paragraph]:
     """Yields the patch of a problem: its summary, its rehearsal, its warnings, its commands and its YAML."""
-    if problem.no_fix_reason:
-        yield ProblemParagraph("text", "No patch", cut(problem.no_fix_reason, PATCH_LIMIT))
-
     fix = problem.fix
     if not fix:
         return
 
     label = "Partial patch" if fix_text.unresolved(problem) else "Patch"
-    yield ProblemParagraph("text", label, cut(fix.summary))
-    yield ProblemParagraph("text", "Rehearsal", cut(f"The patch was {problem.rehearsal}."))
+    yield Paragraph("text", label, cut(fix.summary))
+    yield Paragraph("text", "Rehearsal", cut(f"The patch was {problem.rehearsal}."))
     for warning in fix_text.warnings(fix):
-        yield ProblemParagraph("warning", "Warning", cut(warning))
+        yield Paragraph("warning", "Warning", cut(warning))
 
     script = "\n".join(map(target.command, fix.changes))
     if len(script) > PATCH_LIMIT:
-        yield ProblemParagraph(
+        yield Paragraph(
             "text", "kubectl", "The patch is too long for this page. `k8sha fix` prints it."
         )
         return
 
     note = f"for cluster {problem.cluster}" if problem.cluster else ""
-    yield ProblemParagraph("code", "kubectl", script, note)
+    yield Paragraph("code", "kubectl", script, note)
     for change in fix.changes:
         if change.body is not None:
             yield _yaml_part(change, patches)
 
 
-def _yaml_part(change: Change, patches: dict[str, str]) -> ProblemParagraph:
+def _yaml_part(change: Change, patches: dict[str, str]) -> Paragraph:
     key = repr(change if change.patch_field else change.body)
     if key not in patches:
         patches[key] = fix_text.as_kustomize(change) or fix_text.as_yaml(change)
 
     patch_type = "Kustomize" if change.patch_field else change.patch_type
     form = f"{patch_type} patch" if change.action == "patch" else "manifest"
-    return ProblemParagraph("code", "YAML", patches[key], f"{form} of the {cut(change.kind, 80)}")
-
-
-def _test_parts(problem: Problem) -> Iterator[ProblemParagraph]:
-    """Yields the tests whose fault search found a problem, and the exceptions that accept it."""
-    yield ProblemParagraph("text", "Found by", cut(", ".join(problem.checks)))
-    for exception in dict.fromkeys(finding.accepted for finding in problem.findings):
-        if exception:
-            yield ProblemParagraph("text", "Accepted", cut(exception))
-
-
-def _finding_parts(problem: Problem) -> Iterator[ProblemParagraph]:
-    """Yields the first findings of a problem, and counts the others."""
-    for finding in problem.findings[:FINDINGS]:
-        text = f"{cut(finding.subject, 400)}: {finding.seen}" if finding.subject else finding.seen
-        note = f"Accepted {cut(finding.accepted)}" if finding.accepted else ""
-        yield ProblemParagraph("finding", finding.check, cut(text), note)
-
-    rest = problem.findings[FINDINGS:]
-    if rest:
-        checks = ", ".join(dict.fromkeys(finding.check for finding in rest))
-        yield ProblemParagraph(
-            "text", "More", cut(f"{plural(len(rest), 'further finding')} of {checks}")
-        )
-
-    if problem.omitted:
-        count = plural(problem.omitted, "further finding")
-        yield ProblemParagraph("text", "Not recorded", f"Its checks had {count}.")
+    return Paragraph("code", "YAML", patches[key], f"{form} of the {cut(change.kind, 80)}")
