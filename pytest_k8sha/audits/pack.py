@@ -21,7 +21,7 @@ from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.network import http_request
 from pytest_k8sha.drills import controls
 from pytest_k8sha.drills import report as drill_report
-from pytest_k8sha.results import copies, html, labels
+from pytest_k8sha.results import copies, html, labels, rendering
 from pytest_k8sha.results.formats import pdf
 
 if TYPE_CHECKING:
@@ -198,7 +198,9 @@ def _outcome(model: ReportModel, drill: DrillResult | None) -> dict[str, Any]:
     report = drill_report.DrillReport(drill)
     # Of a tabletop that was recorded afterwards, only the day is known.
     held = (
-        drill.started.date() if drill.recorded_afterwards else html.when(drill.started.isoformat())
+        drill.started.date()
+        if drill.recorded_afterwards
+        else rendering.when(drill.started.isoformat())
     )
     title = f"Drill {drill.plan.name} of {held}."
     return {

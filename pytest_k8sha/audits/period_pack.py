@@ -18,7 +18,7 @@ from pytest_k8sha.drills import drill_changes
 from pytest_k8sha.drills.continuity import cluster_facts, history
 from pytest_k8sha.drills.continuity.pages import objective_text, unbroken_dates
 from pytest_k8sha.drills.report import DrillReport
-from pytest_k8sha.results import html
+from pytest_k8sha.results import rendering
 from pytest_k8sha.results.formats import pdf
 
 if TYPE_CHECKING:
@@ -65,9 +65,10 @@ def make(
         "drill_report": DrillReport,
     }
 
-    def page(template: str, *, links: bool = True) -> str:
+    def page(name: str, *, links: bool = True) -> str:
         footer = f"Evidence for {summary.period} · key {key.public.fingerprint}"
-        document = html.document(template, footer, links=links, **context)
+        template = rendering.template(f"{name}.html.j2", Path(__file__).with_name("templates"))
+        document = rendering.document(template, footer, links=links, **context)
         head, tag, body = document.partition("<body>")
         return head + tag + unbroken_dates(body)
 

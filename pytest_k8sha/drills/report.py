@@ -18,7 +18,7 @@ from pytest_k8sha.core.safety.hash_chain import raw_lines
 from pytest_k8sha.core.text import plural
 from pytest_k8sha.drills import controls, drill_changes
 from pytest_k8sha.drills.continuity import cluster_facts, drill_record
-from pytest_k8sha.results import copies, html
+from pytest_k8sha.results import copies, rendering
 from pytest_k8sha.results.merge import merge, recorded_result
 from pytest_k8sha.results.model import WORST_FIRST, severity_rank
 
@@ -31,6 +31,7 @@ if TYPE_CHECKING:
         StepEntry,
     )
 
+TEMPLATES = Path(__file__).with_name("templates")
 MILESTONES = ("fault", "alarm", "decision", "service back", "data complete")
 OBJECTIVE_ROWS, EVENT_ROWS, STEP_ROWS = 6, 10, 14
 """The number of rows that fit on the two pages. The appendices list all rows."""
@@ -81,8 +82,8 @@ def render(
     notes: Iterable[str] = (),
 ) -> str:
     """Returns the report as HTML. ``earlier`` is a drill to compare with. ``notes`` appear next to the attachments."""
-    return html.document(
-        "drill",
+    return rendering.document(
+        rendering.template("drill.html.j2", TEMPLATES),
         f"{drill.id} · record {drill.records[-1].head}",
         drill=drill,
         plan=drill.plan,
@@ -96,7 +97,7 @@ def render(
 
 def write(drill: DrillResult, folder: Path) -> Path:
     """Writes ``folder/index.html``. Raises `EnvironmentFailure`."""
-    return html.write(render(drill), folder)
+    return rendering.write(render(drill), folder)
 
 
 class DrillReport:
@@ -181,7 +182,7 @@ class DrillReport:
         """Formats when a drill took place. A tabletop that was recorded afterwards has no time of day."""
         if drill.recorded_afterwards:
             return str(drill.started.date())
-        return html.when(drill.started.isoformat())
+        return rendering.when(drill.started.isoformat())
 
     def other_run(self, other: DrillResult) -> str:
         """Names the run that this one is compared with, and says so if the two were given in the wrong order."""

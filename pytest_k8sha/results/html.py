@@ -8,39 +8,25 @@ from __future__ import annotations
 
 import json
 import re
-from base64 import b64encode
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
-from functools import cache
-from hashlib import sha256
-from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha import __version__
-from pytest_k8sha.clusters.dependencies.graph import parts_of
-from pytest_k8sha.core import clock, commands, durations, files
-from pytest_k8sha.core.errors import EnvironmentFailure
+from pytest_k8sha.core import clock
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.core.text import plural
-from pytest_k8sha.results import changes, copies, labels, searches
+from pytest_k8sha.results import labels, searches
 from pytest_k8sha.results.answers import text as answers_text
 from pytest_k8sha.results.answers.questions import is_nothing_broken, report_answers
-from pytest_k8sha.results.dependencies import drawing
-from pytest_k8sha.results.dependencies import text as map_text
-from pytest_k8sha.results.dependencies.unobserved import unobserved
-from pytest_k8sha.results.fields import moment
 from pytest_k8sha.results.findings import foreign_clusters, of_result
+from pytest_k8sha.results.labels import TEXT_LIMIT, cut
 from pytest_k8sha.results.model import (
-    SEVERITIES,
     WORST_FIRST,
     Finding,
     Group,
     ReportModel,
     Result,
-    Totals,
-    severity_rank,
     together,
 )
 from pytest_k8sha.results.not_checked import prerequisites, skipped
@@ -48,27 +34,22 @@ from pytest_k8sha.results.not_checked.reasons import by_reason
 from pytest_k8sha.results.overview.affected import affected_names
 from pytest_k8sha.results.problems import Problem, problems, todo_list
 from pytest_k8sha.results.problems.problem_headline import problem_headline
-from pytest_k8sha.results.recovery import text as recovery_text
 from pytest_k8sha.results.recovery.standby import standby_answers
 from pytest_k8sha.results.recovery.table import recovery_table
 from pytest_k8sha.results.rehearsals import answer, heat_map
+from pytest_k8sha.results.rendering import TEMPLATES, document, inline, template
 from pytest_k8sha.results.sections import banners, user_tests
 from pytest_k8sha.results.sections.availability import section
 from pytest_k8sha.results.sections.fleet import fleet
 from pytest_k8sha.results.sections.problem_chart import chart
 from pytest_k8sha.results.sections.tables import Drawn, Shown, drawn
-from pytest_k8sha.results.sections.timeline import called, interval, measured
-from pytest_k8sha.results.sections.todo_view import TEXT_LIMIT, todo_view
-from pytest_k8sha.results.sections.todo_view import cut as cut
+from pytest_k8sha.results.sections.todo_view import todo_view
 from pytest_k8sha.results.sections.usage import usages
 
 if TYPE_CHECKING:
-    from jinja2 import Environment
-
     from pytest_k8sha.results.exceptions import Exceptions
     from pytest_k8sha.results.tracking.compare import Comparison
 
-TEMPLATES = Path(__file__).parent / "templates"
 
 SUBJECTS_OPEN = 20
 """The number of subjects shown for a result. Further ones are collapsed."""
@@ -179,10 +160,12 @@ def render_parts(
     tables = drawn(model.results)
     tests, other_results = user_tests.split(model.results)
 
-    template = _environment().get_template("report.html.j2")
-    return template.generate(
+    style = "".join(path.read_text("utf-8") for path in sorted(TEMPLATES.glob("*.css")))
+    script = (TEMPLATES / "page.js").read_text("utf-8")
+    return template("report.html.j2").generate(
         _overview(model, comparison, todo.ranked, exceptions),
-        **_assets(),
+        **inline("style", style),
+        **inline("script", script),
         todo=todo,
         problem_data=Markup(todo.data),  # noqa: S704 - JSON without "<"
         chart=chart(todo.open),
@@ -207,7 +190,6 @@ def render_parts(
         maps=maps,
         usages=usages(model.results),
         made=clock.wall(),
-        version=__version__,
     )
 
 
@@ -251,38 +233,6 @@ def _overview(
     }
 
 
-def _assets() -> dict[str, str]:
-    """Returns the inline style and script, with the hashes by which the Content Security Policy allows them."""
-    from markupsafe import Markup
-
-    style = "".join(path.read_text("utf-8") for path in sorted(TEMPLATES.glob("*.css")))
-    script = (TEMPLATES / "page.js").read_text("utf-8")
-    return {
-        "style": Markup(style),  # noqa: S704 - files of this package
-        "script": Markup(script),  # noqa: S704
-        "style_hash": _csp_hash(style),
-        "script_hash": _csp_hash(script),
-    }
-
-
-def document(template: str, footer: str, **context: Any) -> str:
-    """Renders a template from ``templates/print``: an A4 document without scripts, with ``footer`` on each page."""
-    from markupsafe import Markup
-
-    # The footer becomes a CSS string. Escaping every character keeps it from ending the string or the element.
-    escaped = "".join(f"\\{ord(character):x} " for character in footer[:130])
-    style = (TEMPLATES / "print" / "style.css").read_text("utf-8")
-    style += f'@page{{@bottom-left{{content:"{escaped}"}}}}'
-
-    context |= {"style": Markup(style), "style_hash": _csp_hash(style), "version": __version__}  # noqa: S704
-    return _environment().get_template(f"print/{template}.html.j2").render(context)
-
-
-def fragment(template: str, **context: Any) -> str:
-    """Renders a part of another page, with the report's escaping and filters."""
-    return _environment().get_template(template).render(context)
-
-
 def render_summary(model: ReportModel, comparison: Comparison | None = None) -> str:
     """Returns the printable summary: the outcome, the to-do list, the totals and the failed checks."""
     run_ids = [run.id for run in model.current_runs]
@@ -292,7 +242,7 @@ def render_summary(model: ReportModel, comparison: Comparison | None = None) -> 
     every = problems(model)
     unaccepted = [problem for problem in every if not problem.accepted]
     return document(
-        "summary",
+        template("print/summary.html.j2"),
         f"k8sha report · run {runs}",
         **_overview(model, comparison, every),
         todo=todo_list(problem for problem in unaccepted if not problem.suggestion),
@@ -303,133 +253,12 @@ def render_summary(model: ReportModel, comparison: Comparison | None = None) -> 
     )
 
 
-def write(page: str | Iterator[str], out: Path, name: str = "index.html") -> Path:
-    """Writes the page, or its parts, into the folder ``out``, atomically."""
-    path = out / name
-    try:
-        out.mkdir(parents=True, exist_ok=True)
-        files.write(path, page, mode=0o644)
-    except OSError as error:
-        raise EnvironmentFailure(
-            f"the report cannot be written: {error.strerror}", value=str(path)
-        ) from error
-    return path
-
-
-@cache
-def _environment() -> Environment:
-    from jinja2 import Environment, FileSystemLoader, StrictUndefined
-
-    from pytest_k8sha.results.template_cache import Compiled
-
-    # Everything is escaped: every text of a record may come from a cluster, whose users are not the report's author.
-    env = Environment(
-        loader=FileSystemLoader(TEMPLATES),
-        autoescape=True,
-        undefined=StrictUndefined,
-        trim_blocks=True,
-        lstrip_blocks=True,
-        optimized=False,  # folding constants slows the compilation, and the templates have few
-        bytecode_cache=Compiled(Settings.from_environment().cache / "templates"),
-    )
-    env.filters.update(
-        cut=cut,
-        figure=labels.figure,
-        listed=labels.listed,
-        of=_with_verdict,
-        rate=labels.rate,
-        seconds=durations.format_duration,
-        slug=_css_class,
-        sum_duration=_total_duration,
-        when=when,
-        words=_words,
-    )
-    env.globals.update(
-        V=Verdict,
-        advice=labels.advice,
-        bar=_bar,
-        called=called,
-        change_text=changes,
-        command=commands.command,
-        copy_notice=copies.notice,
-        first_seen=labels.first_seen,
-        interval=interval,
-        judged=labels.judged,
-        map_drawing=drawing,
-        map_text=map_text,
-        meaning=labels.MEANING,
-        measured=measured,
-        parts_of=parts_of,
-        plural=plural,
-        rank=severity_rank,
-        recovery_columns=recovery_text.COLUMNS,
-        severities=SEVERITIES,
-        together=together,
-        unobserved=unobserved,
-        verdicts=list(WORST_FIRST),
-    )
-    return env
-
-
-def _with_verdict(results: Iterable[Result], verdict: Verdict) -> list[Result]:
-    return [result for result in results if result.verdict == verdict]
-
-
-def _css_class(verdict: Verdict | None) -> str:
-    return "none" if verdict is None else str(verdict).replace(" ", "-")
-
-
-def _total_duration(results: Iterable[Result]) -> float:
-    return sum(result.duration for result in results)
-
-
-def when(text: str) -> str:
-    """Formats a timestamp in UTC, to the second. Returns it unchanged if it cannot be parsed."""
-    time = moment(text)
-    return f"{time:%Y-%m-%d %H:%M:%S} UTC" if time else text
-
-
-def _words(value: Any) -> str:
-    """Formats a cluster fact for display."""
-    if isinstance(value, bool):
-        return "yes" if value else "no"
-    if isinstance(value, list):
-        return ", ".join(_words(item) for item in value)
-    if not isinstance(value, dict):
-        return str(value)
-    return json.dumps(value)
-
-
-def _csp_hash(text: str) -> str:
-    return f"'sha256-{b64encode(sha256(text.encode()).digest()).decode()}'"
-
-
 def _anchors(groups: Iterable[Group]) -> dict[str, str]:
     """Returns an HTML anchor for each check: its id if that is a valid anchor, or else a number."""
     return {
         group.name: f"check-{group.name}" if _SLUG.fullmatch(group.name) else f"test-{n}"
         for n, group in enumerate(groups, start=1)
     }
-
-
-def _bar(totals: Totals, width: int = 1000) -> list[tuple[Verdict, int, int]]:
-    """Returns the verdict, start and width of each segment of the results bar. A minimum width keeps each visible."""
-    order = (Verdict.FAILED, Verdict.INCONCLUSIVE, Verdict.NOT_EVALUATED, Verdict.PASSED)
-    occurring = [(verdict, totals.counts[verdict]) for verdict in order if totals.counts[verdict]]
-    min_width = 14
-    free = width - min_width * len(occurring)
-    segments = []
-    at = 0
-    for verdict, count in occurring:
-        size = min_width + free * count // totals.total
-        segments.append((verdict, at, size))
-        at += size
-
-    # The sizes were rounded down, so the last segment takes the remainder.
-    if segments:
-        verdict, start, _ = segments[-1]
-        segments[-1] = (verdict, start, width - start)
-    return segments
 
 
 def _failures(
@@ -553,7 +382,7 @@ def _cell(results: list[Result]) -> Cell:
         return Cell(None, 0, "")
 
     verdict = together(results)
-    matching = _with_verdict(results, verdict)
+    matching = [result for result in results if result.verdict == verdict]
     if verdict is not Verdict.FAILED:
         note = f"{len(matching)} of {len(results)}" if len(results) > 1 else ""
     elif all(result.accepted for result in matching):

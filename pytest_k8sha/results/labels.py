@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
+from pytest_k8sha.core import commands
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.text import plural
 from pytest_k8sha.results.model import WORST_FIRST, ClusterView, ReportModel, Result, Totals
@@ -25,6 +26,8 @@ MEANING = {
 }
 
 
+TEXT_LIMIT = 1_200
+"""The most characters of a text on a page."""
 CRITICAL_LISTED = 12
 """The maximum number of critical checks without a verdict that are listed by name."""
 
@@ -320,3 +323,14 @@ def verdicts(cluster: ClusterView) -> str:
     ]
     counts = ", ".join(f"{count:,} {label}" for count, label in rest if count)
     return judged_on(cluster) + (f"; {counts}" if counts else "")
+
+
+def cut(text: object, limit: int = TEXT_LIMIT) -> str:
+    """Truncates a text to ``limit`` characters, and states how many were cut. Keeps a text that is barely longer."""
+    full = str(text)
+    if len(full) <= limit:
+        return full
+
+    start = commands.truncate(full, limit)
+    short = f"{start}… ({len(full) - len(start):,} characters more in the record)"
+    return min(full, short, key=len)  # the note may be longer than the text that it replaces

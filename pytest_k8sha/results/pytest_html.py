@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.results import fields, html
+from pytest_k8sha.results import fields, rendering
 from pytest_k8sha.results.model import Result
 from pytest_k8sha.results.sections.user_tests import UserTest, is_user_test
 
@@ -32,7 +32,7 @@ def details(result: Result) -> str:
 
     if not (cause or test.charts or test.tables):
         return ""
-    return html.fragment("pytest_html/result.html.j2", test=test, cause=cause)
+    return rendering.template("pytest_html/result.html.j2").render(test=test, cause=cause)
 
 
 def anchor(result: Result) -> str:
@@ -45,7 +45,7 @@ def anchor(result: Result) -> str:
 def style(*, unfold_passed: bool) -> str:
     """Returns the style element that `details` needs once on the page."""
     names = ("timeline.css", "pytest_html/style.css")
-    rules = [(html.TEMPLATES / name).read_text("utf-8") for name in names]
+    rules = [(rendering.TEMPLATES / name).read_text("utf-8") for name in names]
     if unfold_passed:
         rules.append(_UNFOLD_PASSED)
     return f"<style>{''.join(rules)}</style>"

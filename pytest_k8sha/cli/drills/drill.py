@@ -9,7 +9,6 @@ import click
 
 from pytest_k8sha.cli import console, options
 from pytest_k8sha.cli.drills.drill_new import new
-from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated, UsageError
 from pytest_k8sha.core.exit_codes import INTERRUPTED
 from pytest_k8sha.core.settings import Settings, bundled
@@ -17,7 +16,6 @@ from pytest_k8sha.core.text import one_line
 from pytest_k8sha.runs.inputs import read_fleet
 
 if TYPE_CHECKING:
-    from pytest_k8sha.drills.continuity.drill_record import DrillResult
     from pytest_k8sha.drills.drill import Drill
     from pytest_k8sha.drills.spec import DrillStep, Location
 
@@ -222,6 +220,7 @@ def run(
     from pytest_k8sha.cli.drills.drill_view import View
     from pytest_k8sha.core.model import Verdict
     from pytest_k8sha.drills.checkpoint import Checkpoint
+    from pytest_k8sha.drills.terminal import result_lines
 
     loaded = _load(file, cluster, fleet)
     if not Checkpoint.of(loaded.path):  # otherwise a killed run's faults are still in place
@@ -242,7 +241,8 @@ def run(
             }
         )
     else:
-        _print_result(loaded, result, folder)
+        for line in result_lines(loaded, result, folder):
+            console.say(line)
 
     code = int(result.verdict is not Verdict.PASSED)
     if isinstance(runner.error, K8shaError) and not isinstance(runner.error, Inconclusive):
@@ -251,35 +251,6 @@ def run(
     if code and runner.interrupted.is_set():
         code = INTERRUPTED
     click.get_current_context().exit(code)
-
-
-def _print_result(loaded: Drill, result: DrillResult, folder: Path) -> None:
-    from pytest_k8sha.drills.conclusion import describe
-
-    reason = f": {result.end.reason}" if result.end.reason else ""
-    console.say(f"{loaded.name}: {result.verdict}{reason}")
-    if result.recorded_afterwards:
-        console.say(
-            f"  held on {result.started.date()}, recorded on {result.recorded_afterwards.date()}"
-        )
-
-    for objective in result.objectives.values():
-        console.say(f"  {objective.verdict}: {describe(objective)}")
-
-    for line in result.end.diagnosis_lines:
-        console.say(f"  {line}")
-
-    raised = [finding for finding in result.end.findings if finding.step]
-    for finding in raised:
-        text = one_line(f"{finding.text} ({finding.owner}, due {finding.due})")
-        console.say(f"  finding: {text}")
-    if raised and not loaded.spec.improvements:
-        update = commands.command("k8sha bcp update improvements.yaml --records {}", folder)
-        console.say(f"  to add the findings to the continuity plan: {update}")
-
-    for leftover in result.end.leftovers:
-        console.say(f"  remains: {leftover}")
-    console.say(f"evidence: {commands.command('k8sha evidence pack {} --key KEY', folder)}")
 
 
 @drill.command("answer")

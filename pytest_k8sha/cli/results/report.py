@@ -194,9 +194,9 @@ def _drill_report(
 ) -> None:
     """Writes the report of a drill to ``out``, and prints its outcome. ``before`` has an earlier drill's records."""
     from pytest_k8sha.cli.results import damaged_records
-    from pytest_k8sha.drills import controls, drill_changes
+    from pytest_k8sha.drills import controls, drill_changes, terminal
     from pytest_k8sha.drills import report as drill
-    from pytest_k8sha.results import html
+    from pytest_k8sha.results import rendering
     from pytest_k8sha.results.formats import pdf
 
     earlier = drill.load(before)
@@ -205,7 +205,7 @@ def _drill_report(
 
     damaged_records.warn([*result.records, *(earlier.records if earlier else ())])
     page = drill.render(result, earlier=earlier, mapping=controls.load(controls_file))
-    paths = {"page": html.write(page, out).resolve()}
+    paths = {"page": rendering.write(page, out).resolve()}
     if with_pdf:
         paths["pdf"] = pdf.write(page, out / "report.pdf").resolve()
 
@@ -229,15 +229,8 @@ def _drill_report(
         )
         return
 
-    content = drill.DrillReport(result)
-    console.say(" ".join([f"Drill {result.plan.name}. {content.headline}.", *content.warnings]))
-    for line in result.end.diagnosis_lines:
+    for line in terminal.report_lines(result, earlier):
         console.say(line)
-
-    if earlier and changes:
-        console.say(f"Compared with {content.other_run(earlier)}:")
-        for line in changes.lines():
-            console.say(f"  {line}")
 
     for path in paths.values():
         console.say(f"report: {path}")

@@ -4,17 +4,18 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from itertools import product
+from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha import __version__
 from pytest_k8sha.core import clock
 from pytest_k8sha.nightly.history import text
-from pytest_k8sha.results import html
+from pytest_k8sha.results import rendering
 from pytest_k8sha.results.model import SEVERITIES
 
 if TYPE_CHECKING:
     from pytest_k8sha.nightly.history.model import History, Point
 
+TEMPLATES = Path(__file__).with_name("templates")
 FILE = "history.html"
 ROWS = 300
 """The maximum rows of a list. The rest are counted, and `--json` has all."""
@@ -108,13 +109,15 @@ def _scale(maximum: int) -> int:
 
 def render(history: History) -> str:
     """Returns the page as HTML."""
-    from markupsafe import Markup
-
     history = history.without_suggestions or history
-    files = ("style.css", "fault_table.css", "history/page.css")
-    style = "".join((html.TEMPLATES / name).read_text("utf-8") for name in files)
+    files = (
+        rendering.TEMPLATES / "style.css",
+        TEMPLATES / "fault_table.css",
+        TEMPLATES / "page.css",
+    )
+    style = "".join(path.read_text("utf-8") for path in files)
     teams = history.team_names
-    template = html._environment().get_template("history/page.html.j2")  # noqa: SLF001 - same package
+    template = rendering.template("page.html.j2", TEMPLATES)
     return template.render(
         history=history,
         text=text,
@@ -122,8 +125,6 @@ def render(history: History) -> str:
         teams=teams,
         fault_table=history.faults,
         rows=ROWS,
-        style=Markup(style),  # noqa: S704 - files of this package
-        style_hash=html._csp_hash(style),  # noqa: SLF001
+        **rendering.inline("style", style),
         generated=clock.wall(),
-        version=__version__,
     )

@@ -7,8 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.text import plural
-from pytest_k8sha.results.labels import listed
-from pytest_k8sha.results.sections.todo_view import cut
+from pytest_k8sha.results.labels import cut, listed
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.exceptions import Exceptions

@@ -11,9 +11,9 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core import commands
 from pytest_k8sha.results.fixes import fix_text
 from pytest_k8sha.results.fixes.fix_plan import Target
+from pytest_k8sha.results.labels import TEXT_LIMIT, cut
 from pytest_k8sha.results.model import ReportModel, severity_rank
 from pytest_k8sha.results.problems import (
     Consequence,
@@ -43,20 +43,8 @@ INDEX_BUDGET = 4_000_000
 """The characters of the JSON document beyond which problems are only counted."""
 DATA_BUDGET = 6_500_000
 """The characters of the JSON document beyond which problems have no details."""
-TEXT_LIMIT = 1_200
 PATCH_LIMIT = 20_000
 """A longer patch is left out, because a truncated one must not be applied."""
-
-
-def cut(text: object, limit: int = TEXT_LIMIT) -> str:
-    """Truncates a text to ``limit`` characters, and states how many were cut. Keeps a text that is barely longer."""
-    full = str(text)
-    if len(full) <= limit:
-        return full
-
-    start = commands.truncate(full, limit)
-    short = f"{start}… ({len(full) - len(start):,} characters more in the record)"
-    return min(full, short, key=len)  # the note may be longer than the text that it replaces
 
 
 _NO_DETAILS = [

@@ -12,9 +12,8 @@ from pytest_k8sha.core.fix import Change, Fix
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety.redact import Redactor
 from pytest_k8sha.core.text import one_line
-from pytest_k8sha.results import screen
+from pytest_k8sha.results import labels, screen
 from pytest_k8sha.results.fixes import fix_text
-from pytest_k8sha.results.sections import todo_view
 from tests.hostile_names import names
 
 
@@ -88,7 +87,7 @@ def test_wrapping_and_truncation_keep_or_drop_a_command_as_a_whole(name):
         for shown in (
             *screen.wrap(text, limit=2, suffix=" [id]"),
             screen.cut(text, 1),
-            todo_view.cut(text, 100),
+            labels.cut(text, 100),
         ):
             assert command in shown or not ("kubectl" in shown or "--dry-run" in shown)
 

@@ -25,8 +25,9 @@ from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.drills.continuity import drill_record
 from pytest_k8sha.drills.continuity.drill_record import End, Event, Objective, Plan, StepEntry
 from pytest_k8sha.nightly.history.build import build
-from pytest_k8sha.nightly.history.fault_table.table import fault_table
+from pytest_k8sha.nightly.history.fault_table.table import Collector
 from pytest_k8sha.nightly.history.nights import Sources
+from pytest_k8sha.results.ownership.owners import Owners
 from tests.unit.history_sample import (
     CART,
     DB,
@@ -45,6 +46,14 @@ if TYPE_CHECKING:
     from pytest_k8sha.nightly.history.fault_table.table import FaultTable
 
 ROOT = Path("records")
+
+
+def fault_table(model):
+    """Returns the table of one run."""
+    collector = Collector()
+    collector.add_run(model)
+    owners = {view.name: Owners.of(view.facts) for view in model.clusters}
+    return collector.table(lambda cluster, workload: owners[cluster].team_of(workload.namespace))
 
 
 @pytest.fixture(autouse=True)

@@ -20,9 +20,10 @@ from hypothesis import strategies as st
 from pytest_k8sha import results as reports
 from pytest_k8sha.core.errors import EnvironmentFailure
 from pytest_k8sha.core.safety.hash_chain import Line, Record, RecordFile
-from pytest_k8sha.results.html import render, render_summary, write
+from pytest_k8sha.results.html import render, render_summary
 from pytest_k8sha.results.merge import merge
 from pytest_k8sha.results.problems import problems, todo_list
+from pytest_k8sha.results.rendering import write
 from pytest_k8sha.results.terminal import Overview
 from tests.thorough import examples
 

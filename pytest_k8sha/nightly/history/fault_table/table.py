@@ -16,7 +16,6 @@ from pytest_k8sha.nightly.history.fault_table import commands, drills, trials
 from pytest_k8sha.nightly.history.fault_table.evidence import FAULTS, Evidence, Ref, identity
 from pytest_k8sha.results import copies
 from pytest_k8sha.results.fields import moment
-from pytest_k8sha.results.ownership.owners import Owners
 from pytest_k8sha.results.tracking.coverage import Workloads
 
 if TYPE_CHECKING:
@@ -272,11 +271,3 @@ def _cell(cluster: _Cluster, workload: Ref, fault: str) -> Cell:
         return Cell(fault, proofs[-1])
 
     return Cell(fault, None, commands.command(fault, workload, cluster.facts, cluster.option))
-
-
-def fault_table(model: ReportModel) -> FaultTable:
-    """Returns the table for the report of a run. Its template is ``fault_table.html.j2``."""
-    collector = Collector()
-    collector.add_run(model)
-    owners = {view.name: Owners.of(view.facts) for view in model.clusters}
-    return collector.table(lambda cluster, workload: owners[cluster].team_of(workload.namespace))
