@@ -334,3 +334,9 @@ def cut(text: object, limit: int = TEXT_LIMIT) -> str:
     start = commands.truncate(full, limit)
     short = f"{start}… ({len(full) - len(start):,} characters more in the record)"
     return min(full, short, key=len)  # the note may be longer than the text that it replaces
+
+
+def left_behind(what: str, cluster: str, problem: str, remedy: str) -> str:
+    """Returns the line about something that a run could not remove."""
+    where = f" on {cluster}" if cluster else ""
+    return f"left behind: {what}{where}: {problem}; remedy: {remedy}"

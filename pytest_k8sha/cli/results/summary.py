@@ -22,18 +22,10 @@ def summary(junit: Path) -> None:
     """
     from pytest_k8sha.results.formats import junit as results
 
-    text = results.markdown(results.read(junit), finished=results.has_finished(junit))
-    heading, _, tests = text.rstrip().partition("\n")
+    cases = results.read(junit)
     overview = "\n".join(_overview(junit.parent))
-    if overview:
-        folded = (
-            f"\n<details><summary>Failed and skipped tests</summary>\n{tests}\n\n</details>"
-            if tests
-            else ""
-        )
-        tests = f"\n{overview}\n{folded}"
-
-    console.say(f"{heading}\n{tests}".rstrip())
+    text = results.markdown(cases, finished=results.has_finished(junit), overview=overview)
+    console.say(text.rstrip())
 
 
 def _overview(folder: Path) -> list[str]:

@@ -139,6 +139,7 @@ class Terminal:
 
     def _table(self, tr: Any) -> None:
         """Shows the totals by cluster and suite, for a run without a record to take the problems from."""
+        from pytest_k8sha.results.labels import left_behind
         from pytest_k8sha.results.screen import cut
 
         for (cluster, suite), counts in self._rows().items():
@@ -156,10 +157,7 @@ class Terminal:
 
         leftovers = []
         for item in self.session.leftovers:
-            where = f" on {item['cluster']}" if item["cluster"] else ""
-            line = (
-                f"left behind: {item['what']}{where}: {item['problem']}; remedy: {item['remedy']}"
-            )
+            line = left_behind(item["what"], item["cluster"], item["problem"], item["remedy"])
             leftovers.append(cut(line, 3))
         _write_first(tr, leftovers, yellow=True)
 

@@ -90,13 +90,13 @@ def _case(element: Element) -> Case:
     return Case(title, verdict, " ".join(outcome.get("message", "").split()), outcome.text or "")
 
 
-def markdown(cases: Iterable[Case], *, finished: bool = True) -> str:
-    """Returns the totals, the output of each failed or inconclusive test, and the reasons for skipped tests."""
+def markdown(cases: Iterable[Case], *, finished: bool = True, overview: str = "") -> str:
+    """Returns the totals, the output of each failed or inconclusive test, and the reasons for skipped tests.
+    An ``overview`` of the run comes first, and the tests are then folded."""
     cases = list(cases)
     open_cases = [case for case in cases if case.verdict in {Verdict.FAILED, Verdict.INCONCLUSIVE}]
     title = headline(cases) if finished else _unfinished_headline(cases)
-    lines = [f"### {title}", ""]
-
+    lines = []
     shown = size = 0
     for case in sorted(open_cases, key=lambda case: case.verdict is Verdict.INCONCLUSIVE)[:SHOWN]:
         details = "\n".join(_details(case))
@@ -114,7 +114,12 @@ def markdown(cases: Iterable[Case], *, finished: bool = True) -> str:
         text = _MARKDOWN.sub(r"\\\g<0>", _line(reason))
         lines.append(f"- {plural(count, 'test')} not run: {text}")
 
-    return "\n".join(lines).rstrip() + "\n"
+    body = "\n".join(lines).rstrip()
+    if overview and body:
+        body = f"<details><summary>Failed and skipped tests</summary>\n\n{body}\n\n</details>"
+
+    blocks = filter(None, [f"### {title}\n", overview, body])
+    return "\n".join(blocks).rstrip() + "\n"
 
 
 def headline(cases: list[Case]) -> str:

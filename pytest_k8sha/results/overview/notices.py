@@ -11,7 +11,7 @@ from pytest_k8sha.core.reason_code import ReasonCode
 from pytest_k8sha.core.text import plural
 from pytest_k8sha.results import copies
 from pytest_k8sha.results.dependencies import unobserved
-from pytest_k8sha.results.labels import listed
+from pytest_k8sha.results.labels import left_behind, listed
 from pytest_k8sha.results.not_checked import gaps, missing_rights
 from pytest_k8sha.results.not_checked.reasons import by_reason
 from pytest_k8sha.results.overview import releases
@@ -190,11 +190,7 @@ class Notices:
 
     def leftovers(self) -> list[str]:
         """Returns a line for each object that the run could not remove."""
-        lines = []
-        for item in self.model.teardowns:
-            where = f" on {item.cluster}" if item.cluster else ""
-            lines.append(f"left behind: {item.what}{where}: {item.problem}; remedy: {item.remedy}")
-        return lines
+        return [left_behind(t.what, t.cluster, t.problem, t.remedy) for t in self.model.teardowns]
 
 
 def _ran_to_end(result: Result) -> bool:
