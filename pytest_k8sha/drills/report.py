@@ -285,11 +285,6 @@ class DrillReport:
         return "; ".join(descriptions)
 
     @property
-    def markers(self) -> list[tuple[int, float, float]]:
-        """The result of `markers_on` for the printed axis."""
-        return self.markers_on(_PRINTED_AXIS)
-
-    @property
     def outages(self) -> list[tuple[float, float]]:
         """The result of `outages_on` for the printed axis."""
         return self.outages_on(_PRINTED_AXIS)

@@ -172,11 +172,19 @@ class Overview:
         lines += map(one_line, last)
         return lines
 
-    def caveats(self, inconclusive_rows: int = 3) -> Iterator[ScreenSection]:
-        """Yields what a list of problems cannot show: what was not checked, and what was left behind."""
-        notices = Notices(self.model, self.arguments)
-        yield from notices.warnings(inconclusive_rows=inconclusive_rows)
-        yield ScreenSection([(ESSENTIAL - 1, Footer(self.model, arguments=self.arguments).lines())])
+    def caveats(self) -> list[str]:
+        """Returns a few lines about what the run did not check and what it left behind, so that a short list of
+        problems is not taken for a good result."""
+        footer = Footer(self.model, arguments=self.arguments).lines()
+        parts = [
+            *Notices(self.model, self.arguments).warnings(),
+            ScreenSection([(ESSENTIAL - 1, footer)]),
+        ]
+        lines = fit(parts, 10)
+        if self.model.totals.judged:
+            return lines
+
+        return ["no check passed or failed, so nothing is proved", *lines]
 
     @cached_property
     def _problems(self) -> list[Problem]:

@@ -16,6 +16,7 @@ from pytest_k8sha.results.not_checked import gaps
 from pytest_k8sha.results.overview import problem_list
 from pytest_k8sha.results.problems import problem_lookup, problems
 from pytest_k8sha.results.problems.filters import Filters, validate_prefixes
+from pytest_k8sha.results.terminal import Overview
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.model import ReportModel
@@ -160,7 +161,7 @@ def findings(
     console.say(problem_list.summary(shown, hidden, arguments))
     if counted:
         console.say(f"{plural(len(counted), 'suggestion')} not listed: add --suggestions")
-    for line in recorded_run.caveats(model, arguments):
+    for line in Overview(model, arguments=arguments).caveats():
         console.say(line)
 
 

@@ -15,8 +15,6 @@ from pytest_k8sha.core.errors import UsageError, write_errors
 if TYPE_CHECKING:
     from pytest_k8sha.results.fixes.fix_plan import Plan
     from pytest_k8sha.results.fixes.fix_sources import SourceFolder
-    from pytest_k8sha.results.model import ReportModel
-    from pytest_k8sha.results.problems import Problem
 
 
 _EPILOG = """
@@ -96,12 +94,14 @@ def fix(
     from pytest_k8sha.core import commands
     from pytest_k8sha.core.text import plural
     from pytest_k8sha.results.fixes import fix_output, fix_plan, fix_sources
+    from pytest_k8sha.results.problems import problem_lookup, problems
+    from pytest_k8sha.results.terminal import Overview
 
     model, arguments = recorded_run.read(records, exceptions, team, namespace)
     clusters = options.split(cluster)
     recorded_run.check_clusters(clusters, model)
 
-    matches = _select(references, model)
+    matches = problem_lookup.select(references, problems(model))
     if clusters:
         matches = [problem for problem in matches if problem.cluster in clusters]
     # An accepted problem is fixed only if the user names its id.
@@ -111,7 +111,7 @@ def fix(
     # The keys of the JSON document list both kinds, as they do in the other commands.
     selected = unaccepted
     if not (suggestions or as_json):
-        selected = _without_suggestions(unaccepted, references, model)
+        selected = problem_lookup.without_suggestions(unaccepted, references, model)
 
     plan = fix_plan.plan(selected, model, context)
     if context and len(plan.targets) > 1:
@@ -125,7 +125,7 @@ def fix(
         return
 
     summary = fix_output.summary(plan, accepted=len(matches) - len(unaccepted))
-    notes = [summary, *recorded_run.caveats(model, arguments)]
+    notes = [summary, *Overview(model, arguments=arguments).caveats()]
     if left_out := len(unaccepted) - len(selected):
         filters = commands.options(cluster=",".join(clusters), context=context)
         command = commands.command("k8sha fix --suggestions {} {}", list(references), filters)
@@ -137,47 +137,6 @@ def fix(
         lines = fix_output.plan_lines(plan, notes)
     for line in lines:
         console.say(line.replace("\n", " "))
-
-
-def _select(references: Sequence[str], model: ReportModel) -> list[Problem]:
-    """Returns the problems that the references name, or all, most urgent first. Raises `UsageError`."""
-    from pytest_k8sha.results.problems import problem_lookup, problems
-
-    everything = problems(model)
-    ids: set[str] = set()
-    for reference in references:
-        matches = problem_lookup.matching(reference, everything)
-        if not matches:
-            raise problem_lookup.unknown(reference, everything, kind="the run has no such problem")
-        ids.update(problem.id for problem in matches)
-
-    selected = []
-    for problem in everything:
-        if not references or problem.id in ids:
-            selected.append(problem)
-        else:
-            selected += [part for part in problem.parts if part.id in ids]
-    return selected
-
-
-def _without_suggestions(
-    problems: Sequence[Problem], references: Sequence[str], model: ReportModel
-) -> list[Problem]:
-    """Leaves out the suggestions that the user has not asked for.
-
-    A check, whether it is a reference or was run by id, asks for all of its suggestions. A cause asks for them only if
-    it has no problem, because the entry of its problems has the name of the cause.
-    """
-    from pytest_k8sha.results.problems import problem_lookup
-
-    checks = problem_lookup.requested_checks(model) | {name.upper() for name in references}
-    wanted = {p.id for p in problems if problem_lookup.is_listed(p, checks)}
-    for reference in references:
-        matches = problem_lookup.matching(reference, problems)
-        if all(problem.suggestion for problem in matches):
-            wanted.update(problem.id for problem in matches)
-
-    return [problem for problem in problems if problem.id in wanted]
 
 
 def _write(plan: Plan, folders: Sequence[SourceFolder], out: Path) -> list[Path]:

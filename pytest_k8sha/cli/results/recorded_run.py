@@ -104,15 +104,3 @@ def check_clusters(names: Iterable[str], model: ReportModel) -> None:
     for name in names:
         if name not in clusters:
             raise UsageError("the run has no such cluster", value=name, allowed=clusters)
-
-
-def caveats(model: ReportModel, command_arguments: str) -> list[str]:
-    """Returns a few lines about what the run did not check, so that a short list is not taken for a good result."""
-    from pytest_k8sha.results.screen import fit
-    from pytest_k8sha.results.terminal import Overview
-
-    lines = fit(list(Overview(model, arguments=command_arguments).caveats()), 10)
-    if model.totals.judged:
-        return lines
-
-    return ["no check passed or failed, so nothing is proved", *lines]

@@ -81,14 +81,10 @@ def _team_counts(result: History) -> str:
 
 def _teams(result: History) -> Table:
     """Returns the table of open problems by team and severity."""
-    severities = result.severities
-    rows: list[list[object]] = []
-    for team in result.team_names:
-        counts = Counter(case.severity for case in result.open if case.team == team)
-        by_severity = [counts[severity] for severity in severities]
-        rows.append([one_line(text.team(team)), counts.total(), *by_severity])
-
-    headings = [severity or "unrated" for severity in severities]
+    rows: list[list[object]] = [
+        [one_line(team), *counts] for team, counts in text.open_by_team(result)
+    ]
+    headings = [severity or "unrated" for severity in result.severities]
     return Table(["team", "open", *headings], rows)
 
 

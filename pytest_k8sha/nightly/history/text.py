@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.durations import DAY
@@ -134,3 +135,13 @@ def duration(case: Case) -> str:
     if not case.dated or case.closed is None:
         return "start unknown"
     return days((case.closed - case.since).total_seconds() / DAY)
+
+
+def open_by_team(history: History) -> list[tuple[str, list[int]]]:
+    """Returns each team with the number of its open problems, and then their numbers by `History.severities`."""
+    rows = []
+    for name in history.team_names:
+        counts = Counter(case.severity for case in history.open if case.team == name)
+        by_severity = [counts[severity] for severity in history.severities]
+        rows.append((team(name), [counts.total(), *by_severity]))
+    return rows

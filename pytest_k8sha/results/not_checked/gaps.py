@@ -33,12 +33,6 @@ def partly_checked(model: ReportModel) -> list[Result]:
     ]
 
 
-def counts(model: ReportModel) -> str:
-    """Returns a text such as ``8 checks need write access; 1 check was inconclusive``. Empty if every check has a
-    verdict for all of its subjects."""
-    return "; ".join(filter(None, [prerequisites.summary(model), incomplete(model)]))
-
-
 def incomplete(model: ReportModel, *, with_skipped: bool = True) -> str:
     """Counts the checks that ran without a complete result: ``2 checks were inconclusive and 3 skipped some
     objects``."""

@@ -86,3 +86,39 @@ def _names(problem: Problem) -> set[str]:
         *problem.checks,
         *(finding.id for finding in problem.findings),
     }
+
+
+def select(references: Sequence[str], everything: Sequence[Problem]) -> list[Problem]:
+    """Returns the problems that the references name, or all, in their order. Raises `UsageError`."""
+    ids: set[str] = set()
+    for reference in references:
+        matches = matching(reference, everything)
+        if not matches:
+            raise unknown(reference, everything, kind="the run has no such problem")
+        ids.update(problem.id for problem in matches)
+
+    selected = []
+    for problem in everything:
+        if not references or problem.id in ids:
+            selected.append(problem)
+        else:
+            selected += [part for part in problem.parts if part.id in ids]
+    return selected
+
+
+def without_suggestions(
+    problems: Sequence[Problem], references: Sequence[str], model: ReportModel
+) -> list[Problem]:
+    """Leaves out the suggestions that the user has not asked for.
+
+    A check, whether it is a reference or was run by id, asks for all of its suggestions. A cause asks for them only if
+    it has no problem, because the entry of its problems has the name of the cause.
+    """
+    checks = requested_checks(model) | {name.upper() for name in references}
+    wanted = {p.id for p in problems if is_listed(p, checks)}
+    for reference in references:
+        matches = matching(reference, problems)
+        if all(problem.suggestion for problem in matches):
+            wanted.update(problem.id for problem in matches)
+
+    return [problem for problem in problems if problem.id in wanted]
