@@ -13,8 +13,11 @@ from pytest_k8sha.experiments.traffic.applied_workloads import await_ready, is_a
 from pytest_k8sha.plugin.fixture_support import inline_checks
 
 if TYPE_CHECKING:
+    import pytest
+
+    from pytest_k8sha.api.running_test import RunningTest
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.plugin.fixture_support.running_test import PytestTest
+    from pytest_k8sha.plugin.session import Session
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 
@@ -25,7 +28,9 @@ DATABASE_START = 20.0
 
 
 def run(
-    test: PytestTest,
+    test: RunningTest,
+    session: Session,
+    request: pytest.FixtureRequest,
     cluster: Cluster,
     ids: tuple[str, ...],
     namespace: str,
@@ -48,12 +53,10 @@ def run(
     timeout = READY_TIMEOUT if disrupts else CHECK_START
     not_ready = await_ready(cluster, filter(is_awaited, objects), timeout)
     if objects and set(ids) & set(DATABASE_CHECKS):
-        not_ready += _await_databases(test, cluster, objects, namespaces)
+        not_ready += _await_databases(session, request, cluster, objects, namespaces)
 
     preface = test.report_not_ready(not_ready)
-    inline_checks.run(
-        checks, test.session, cluster, namespaces, test.request, optional, preface=preface
-    )
+    inline_checks.run(checks, session, cluster, namespaces, request, optional, preface=preface)
 
 
 def _require_own(cluster: Cluster, namespaces: list[str]) -> None:
@@ -68,7 +71,11 @@ def _require_own(cluster: Cluster, namespaces: list[str]) -> None:
 
 
 def _await_databases(
-    test: PytestTest, cluster: Cluster, objects: list[Object], namespaces: list[str]
+    session: Session,
+    request: pytest.FixtureRequest,
+    cluster: Cluster,
+    objects: list[Object],
+    namespaces: list[str],
 ) -> list[dict[str, str]]:
     """Waits until the applied databases replicate. Returns the custom resources that did not become ready."""
     # A database is formed after its pods are ready. An operator or a Job may have to do that, or create them.
@@ -76,5 +83,5 @@ def _await_databases(
     has_job = any(obj["kind"] == "Job" for obj in objects)
     timeout = READY_TIMEOUT if custom or has_job else DATABASE_START
 
-    inline_checks.await_databases(test.session, cluster, namespaces, test.request, timeout)
+    inline_checks.await_databases(session, cluster, namespaces, request, timeout)
     return await_ready(cluster, custom, READY_TIMEOUT)

@@ -313,7 +313,7 @@ class PytestTest(RunningTest):
     ) -> None:
         from pytest_k8sha.plugin.fixture_support import cluster_check
 
-        cluster_check.run(self, cluster, ids, namespace, optional)
+        cluster_check.run(self, self.session, self.request, cluster, ids, namespace, optional)
 
 
 def _forget_fixture_namespace(cluster: Cluster, namespace: str) -> None:

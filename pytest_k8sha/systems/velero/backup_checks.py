@@ -33,6 +33,7 @@ from pytest_k8sha.systems.velero.schedules import inactive_reason, omissions_of,
 from pytest_k8sha.systems.velero.template import LEFT_OUT, includes
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.kubernetes.object_keys import Key
     from pytest_k8sha.extension import ConnectedCluster, Judge
     from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan
 
@@ -472,7 +473,7 @@ def _local_backups(cluster: ConnectedCluster, plan: VeleroPlan) -> list[dict[str
     ]
 
 
-def _is_required(key: backups.Key, plan: VeleroPlan) -> bool:
+def _is_required(key: Key, plan: VeleroPlan) -> bool:
     """Whether an object of the cluster has to be in the backup."""
     if key.namespace:
         return key.namespace in plan.namespaces

@@ -47,6 +47,7 @@ from pytest_k8sha.systems.velero.archive import API, Stored
 from pytest_k8sha.systems.velero.restore_scope import CLAIMS, VOLUMES
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.kubernetes.object_keys import Key
     from pytest_k8sha.core.safety.journal import Journal
     from pytest_k8sha.experiments.backups.plan import Plan
     from pytest_k8sha.extension import ConnectedCluster, Object
@@ -238,7 +239,7 @@ def restores(
 
 def _candidates(
     stored: Stored, plan: VeleroPlan, rules: modifiers.Modifiers | None
-) -> dict[backups.Key, Object]:
+) -> dict[Key, Object]:
     """Returns the objects of the plan's namespaces as Velero would create them, including the pods of controllers."""
     objects = {}
     for key, obj in stored.objects.items():
@@ -255,10 +256,10 @@ def _excluded_by_plan(stored: Stored, plan: VeleroPlan) -> dict[str, str]:
 
 def _outcome_subjects(
     stored: Stored,
-    live: Collection[backups.Key],
+    live: Collection[Key],
     excluded: Collection[str],
     mapping: Mapping[str, str],
-) -> tuple[dict[backups.Key, Any], set[backups.Key]]:
+) -> tuple[dict[Key, Any], set[Key]]:
     """Returns the archive's objects that were restored, and the keys of those that were ``excluded``. ``mapping`` has
     the restored namespaces with their new names. The comparison reports the objects that are missing."""
     restored = {}
@@ -382,7 +383,7 @@ def _without(
     stored: Stored,
     left: Mapping[str, str],
     namespaces: Sequence[str] = (),
-    own_reasons: Mapping[backups.Key, str] | None = None,
+    own_reasons: Mapping[Key, str] | None = None,
 ) -> Stored:
     """Returns the backup without the resources in ``left``. Reports each skipped object in ``namespaces`` (default:
     all), with its own reason, or else that of its resource."""
@@ -414,7 +415,7 @@ def restore_duration(velero_status: Mapping[str, Any]) -> Interval:
     return Interval(elapsed - 1, elapsed + 1).at_least(0.0)
 
 
-def _is_part_of_velero(key: backups.Key, namespace: str) -> bool:
+def _is_part_of_velero(key: Key, namespace: str) -> bool:
     """Whether an object is part of Velero itself, which the new cluster has already."""
     if key.kind == "CustomResourceDefinition":
         return key.name.endswith(".velero.io")
@@ -423,8 +424,8 @@ def _is_part_of_velero(key: backups.Key, namespace: str) -> bool:
 
 def _report_comparison(
     judge: Judge,
-    expected_objects: dict[backups.Key, Any],
-    live: Mapping[backups.Key, Any],
+    expected_objects: dict[Key, Any],
+    live: Mapping[Key, Any],
     unlisted: Mapping[str, str],
     velero_status: Mapping[str, Any],
 ) -> None:
