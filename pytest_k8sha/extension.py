@@ -79,6 +79,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.verdicts.judge import Judge as Judge
     from pytest_k8sha.core.wait import eventually as eventually
     from pytest_k8sha.experiments.backups.plan import ApplicationPlan, Plan, RestorePlanSection
+    from pytest_k8sha.experiments.databases.database import Connection as Connection
     from pytest_k8sha.experiments.databases.engine import Endpoint as Endpoint
     from pytest_k8sha.experiments.databases.engine import Engine as Engine
     from pytest_k8sha.experiments.databases.engine import Replication as Replication
@@ -86,7 +87,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.experiments.databases.engine import Session as Session
     from pytest_k8sha.experiments.databases.engine import Status as Status
     from pytest_k8sha.experiments.databases.failover_trial import FailoverRemedies
-    from pytest_k8sha.experiments.databases.operators import Connection as Connection
     from pytest_k8sha.experiments.databases.operators import Database as Database
     from pytest_k8sha.experiments.databases.operators import DatabaseOperator as DatabaseOperator
     from pytest_k8sha.experiments.failover.plan import MechanismKind as MechanismKind

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.api.running_test import OpenBackup
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.assertions import blocks
 from pytest_k8sha.core.errors import ImpactRefused, Inconclusive, K8shaError, UsageError
@@ -18,8 +19,8 @@ from pytest_k8sha.experiments.backups.namespaces.content import list_objects
 from pytest_k8sha.experiments.backups.namespaces.restore import restore
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.api.running_test import RunningTest
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.experiments.backups.namespaces.method import SavedNamespace
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
@@ -50,29 +51,11 @@ class NamespaceBackup:
 
 
 @dataclass
-class OpenBackup:
-    """A backup that can still be restored."""
-
-    saved: SavedNamespace
-    is_of_default_namespace: bool
-    outlives_test: bool
-    is_restored: bool = False
-    has_failed_restore: bool = False
-
-    def require_restored(self) -> None:
-        if not self.is_restored:
-            raise UsageError(
-                f"the backup of namespace {self.saved.content.namespace} was never restored, so it was not tested",
-                remedy="pass it to cluster.restore(…)",
-            )
-
-
-@dataclass
 class ClusterBackups:
     """Backs up and restores the namespaces of one cluster for a test."""
 
     test: RunningTest
-    cluster: Cluster
+    cluster: ConnectedCluster
 
     def backup(self, namespace: str, method: str, timeout: float) -> NamespaceBackup:
         cluster = self.cluster

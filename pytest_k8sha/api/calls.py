@@ -14,12 +14,14 @@ from pytest_k8sha.experiments.calls.proxy import Proxy
 from pytest_k8sha.experiments.probes.fault_events import announced
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 
 
-def proxy_of(test: RunningTest, cluster: Cluster, verb: str, namespaces: Iterable[str]) -> Proxy:
+def proxy_of(
+    test: RunningTest, cluster: ConnectedCluster, verb: str, namespaces: Iterable[str]
+) -> Proxy:
     """Returns the test's proxy. It runs until the test ends, because open connections end with it."""
     test.permit(cluster, verb, Impact.DISRUPT)
     cluster.require_real_pods(verb)
@@ -34,7 +36,7 @@ def proxy_of(test: RunningTest, cluster: Cluster, verb: str, namespaces: Iterabl
 
 @contextmanager
 def broken(
-    test: RunningTest, cluster: Cluster, lines: tuple[str, ...], namespace: str
+    test: RunningTest, cluster: ConnectedCluster, lines: tuple[str, ...], namespace: str
 ) -> Iterator[None]:
     """Injects faults into calls during the block, and requires an effect."""
     faults = list(map(CallFault.parse, lines))
@@ -53,7 +55,7 @@ def broken(
 
 
 @contextmanager
-def observed(test: RunningTest, cluster: Cluster, namespace: str) -> Iterator[set[str]]:
+def observed(test: RunningTest, cluster: ConnectedCluster, namespace: str) -> Iterator[set[str]]:
     """Yields a set, which has the dependencies of the test's workloads when the block has ended."""
     proxy = proxy_of(test, cluster, "observe_calls", [namespace])
     names = set[str]()

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol
 
 from pytest_k8sha.core.assertions.blocks import must_enter
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, UsageError
@@ -25,7 +25,7 @@ from pytest_k8sha.experiments.probes.objective import Objective
 from pytest_k8sha.experiments.traffic.users import TrafficStats
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.faults.abort import Abort
     from pytest_k8sha.experiments.faults.engines.registry import Engines
@@ -34,6 +34,14 @@ if TYPE_CHECKING:
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 
 Source = str | Path | ExperimentSpec
+
+
+class CallingTest(Protocol):
+    """What an experiment needs from the test that runs it."""
+
+    def ready_namespaces(self, cluster: ConnectedCluster) -> list[str]: ...
+
+    def say(self, text: str) -> None: ...
 
 
 @dataclass(frozen=True)
@@ -78,11 +86,17 @@ class ChaosState:
         """The names of the marker's experiments that have not run."""
         return [order.name for order in self.wanted.orders if order.name not in self.injected]
 
-    def on(self, cluster: Cluster, judge: Judge) -> Chaos:
+    def on(self, cluster: ConnectedCluster, judge: Judge, test: CallingTest) -> Chaos:
         """Returns what runs the experiments on one cluster."""
         if cluster.name not in self.by_cluster:
             self.by_cluster[cluster.name] = Chaos(
-                cluster, self.wanted, judge, self.engines, compare=self.compare, _state=self
+                cluster,
+                self.wanted,
+                judge,
+                self.engines,
+                compare=self.compare,
+                _state=self,
+                _test=test,
             )
         return self.by_cluster[cluster.name]
 
@@ -137,19 +151,21 @@ class Chaos:
 
     def __init__(
         self,
-        cluster: Cluster,
+        cluster: ConnectedCluster,
         requested: Wanted,
         judge: Judge,
         engines: Engines,
         *,
         compare: bool,
         _state: ChaosState | None = None,
+        _test: CallingTest | None = None,
     ) -> None:
         self.cluster = cluster
         self.requested = requested
         self._judge = judge
         self._compare = compare
         self._state = _state
+        self._test = _test
         self._trial = Trial(cluster, requested.orders, requested.abort, engines=engines)
 
     @property
@@ -357,8 +373,7 @@ class Chaos:
         )
         loaded = {path: files.load_for_test({path: text}) for path, text in texts.items()}
 
-        test = self.cluster.running_test
-        used = test.ready_namespaces(self.cluster) if test else []
+        used = self._test.ready_namespaces(self.cluster) if self._test else []
         scope = ExperimentScope.of(self.cluster, self._trial.engines, used)
 
         experiments = []
@@ -386,8 +401,8 @@ class Chaos:
             )
 
     def _say(self, text: str) -> None:
-        if self.cluster.running_test:
-            self.cluster.running_test.say(f"{self.cluster.name}: {text}")
+        if self._test:
+            self._test.say(f"{self.cluster.name}: {text}")
 
 
 def _split_arguments(first: object, others: Sequence[object]) -> tuple[Probe | None, list[Source]]:

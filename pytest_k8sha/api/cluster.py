@@ -473,7 +473,7 @@ class Cluster(ConnectedCluster):
         state = test.chaos_state()
         if not state.is_requested:  # such a test has the cluster to itself already
             test.permit(self, "chaos", Impact.DISRUPT)
-        return state.on(self, test.judge)
+        return state.on(self, test.judge, test)
 
     # Calls and connections
 
@@ -769,7 +769,8 @@ class Cluster(ConnectedCluster):
         """
         from pytest_k8sha.api.shared_setup import run_once
 
-        return run_once(self, name, partial(self._set_up, setup))
+        fleet = self.running_test.clusters if self.running_test else [self]
+        return run_once(self, fleet, name, partial(self._set_up, setup))
 
     def _set_up[T](self, setup: Callable[[], T]) -> T:
         """Calls the function of `once`. What it applies to a tenant's namespace is not undone after the test."""

@@ -6,7 +6,7 @@ import logging
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
-from functools import partial
+from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
@@ -16,15 +16,14 @@ from pytest_k8sha.core.model import Impact
 from pytest_k8sha.experiments.traffic.applied_workloads import await_ready, is_awaited
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.backups import OpenBackup
     from pytest_k8sha.api.chaos import ChaosState
-    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.dependencies.edges import Edge
     from pytest_k8sha.clusters.kube.resources import Resource
     from pytest_k8sha.core.assertions.answers import YesOrNo
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge
+    from pytest_k8sha.experiments.backups.namespaces.method import SavedNamespace
     from pytest_k8sha.experiments.calls.proxy import Proxy
     from pytest_k8sha.experiments.databases.database import Database
     from pytest_k8sha.experiments.traffic.service_address import ServiceAddress
@@ -45,6 +44,24 @@ class Scope(Protocol):
     def addfinalizer(self, finalizer: Callable[[], object]) -> None: ...
 
 
+@dataclass
+class OpenBackup:
+    """A backup that can still be restored."""
+
+    saved: SavedNamespace
+    is_of_default_namespace: bool
+    outlives_test: bool
+    is_restored: bool = False
+    has_failed_restore: bool = False
+
+    def require_restored(self) -> None:
+        if not self.is_restored:
+            raise UsageError(
+                f"the backup of namespace {self.saved.content.namespace} was never restored, so it was not tested",
+                remedy="pass it to cluster.restore(…)",
+            )
+
+
 @contextmanager
 def never_skipped(verb: str) -> Iterator[None]:
     """Turns `NotEvaluated` into `Inconclusive`, so that a fault that cannot be injected does not skip the test."""
@@ -61,7 +78,7 @@ class RunningTest(ABC):
     """
 
     def __init__(self) -> None:
-        self.clusters: list[Cluster] = []
+        self.clusters: list[ConnectedCluster] = []
         self.traffic: list[Traffic] = []
         """The running traffic. A fault on one cluster is marked on the traffic to every cluster."""
         self.addresses: dict[tuple[int, str, int], ServiceAddress] = {}
@@ -75,14 +92,7 @@ class RunningTest(ABC):
         self.chaos_marker: ChaosState | None = None
         """Set during a test function that leaves its experiments to the marker ``chaos``."""
 
-    def attach(self, cluster: Cluster) -> None:
-        """Makes a cluster work for this test and all later ones."""
-        cluster.running_test = self
-        cluster.test_namespace = partial(self.default_namespace, cluster)
-        cluster.node_images.progress = self.say
-        self.clusters.append(cluster)
-
-    def permit(self, cluster: Cluster, action: str, impact: Impact) -> None:
+    def permit(self, cluster: ConnectedCluster, action: str, impact: Impact) -> None:
         """Raises if an action exceeds the cluster's impact ceiling, or would disrupt the tests of other workers."""
         if impact > cluster.ceiling:
             raise ImpactRefused(
@@ -151,7 +161,7 @@ class RunningTest(ABC):
         return f"{objective}, {of_marker}" if objective else of_marker
 
     @contextmanager
-    def measured_block(self, cluster: Cluster) -> Iterator[None]:
+    def measured_block(self, cluster: ConnectedCluster) -> Iterator[None]:
         """Wraps the body of a block of traffic or writes, and runs the marker's experiments at its end if they are
         due."""
         marker = self.chaos_marker
@@ -163,7 +173,7 @@ class RunningTest(ABC):
 
         yield
         if marker and marker.pending:
-            marker.on(cluster, self.judge).run()
+            marker.on(cluster, self.judge, self).run()
 
     # The test, and its lifetime
 
@@ -205,7 +215,7 @@ class RunningTest(ABC):
     # Its namespaces
 
     @abstractmethod
-    def default_namespace(self, cluster: Cluster) -> str:
+    def default_namespace(self, cluster: ConnectedCluster) -> str:
         """Returns the namespace of `scope`, which is created on first use. Raises `NotEvaluated` if none may be
         created."""
 
@@ -214,11 +224,13 @@ class RunningTest(ABC):
         """Returns the namespaces that the test has used on a cluster."""
 
     @abstractmethod
-    def note_namespace(self, cluster: Cluster, namespace: str) -> None:
+    def note_namespace(self, cluster: ConnectedCluster, namespace: str) -> None:
         """Notes a namespace that the test uses. Checks evaluate it, and a failure shows its state."""
 
     @abstractmethod
-    def before_apply(self, cluster: Cluster, resource: Resource, name: str, namespace: str) -> None:
+    def before_apply(
+        self, cluster: ConnectedCluster, resource: Resource, name: str, namespace: str
+    ) -> None:
         """Arranges to undo the change of an object in a tenant's namespace when `scope` ends."""
 
     # Its report
@@ -235,11 +247,11 @@ class RunningTest(ABC):
     def warn(self, text: str) -> None: ...
 
     @abstractmethod
-    def leave(self, what: str, cluster: Cluster, error: Exception) -> None:
+    def leave(self, what: str, cluster: ConnectedCluster, error: Exception) -> None:
         """Reports something that could not be removed. That changes no verdict."""
 
     @abstractmethod
-    def note_forward(self, cluster: Cluster, pod: Object) -> None:
+    def note_forward(self, cluster: ConnectedCluster, pod: Object) -> None:
         """Notes a pod that a port is forwarded to, so that a failure shows its log."""
 
     @abstractmethod
@@ -248,7 +260,7 @@ class RunningTest(ABC):
 
     @abstractmethod
     def record_edges(
-        self, cluster: Cluster, edges: list[Edge], namespaces: Collection[str]
+        self, cluster: ConnectedCluster, edges: list[Edge], namespaces: Collection[str]
     ) -> None:
         """Adds observed edges to the dependency map, beside those that the workloads of ``namespaces`` declare."""
 
@@ -260,6 +272,10 @@ class RunningTest(ABC):
 
     @abstractmethod
     def run_checks(
-        self, cluster: Cluster, ids: tuple[str, ...], namespace: str, optional: Collection[str] = ()
+        self,
+        cluster: ConnectedCluster,
+        ids: tuple[str, ...],
+        namespace: str,
+        optional: Collection[str] = (),
     ) -> None:
         """Runs checks as `Cluster.check` describes. An ``optional`` one may skip all of its subjects."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import cache, partial
 from hashlib import sha256
 from typing import TYPE_CHECKING, Any
@@ -15,12 +15,14 @@ from pytest_k8sha.core import files
 from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, Inconclusive, UsageError
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 
 
-def run_once[T](cluster: Cluster, name: str, setup: Callable[[], T]) -> T:
+def run_once[T](
+    cluster: ConnectedCluster, fleet: Sequence[ConnectedCluster], name: str, setup: Callable[[], T]
+) -> T:
     """Returns the stored result of a set-up. The first process to get here calls ``setup``."""
     digest = sha256(name.encode()).hexdigest()
     path = cluster.private / f"once-{cluster.name}-{digest[:16]}.json"
@@ -29,7 +31,7 @@ def run_once[T](cluster: Cluster, name: str, setup: Callable[[], T]) -> T:
             if not path.exists():
                 # The empty object stays if the set-up fails, so that it is not run again.
                 files.write(path, "{}")
-                files.write(path, _set_up(cluster, name, setup))
+                files.write(path, _set_up(fleet, name, setup))
             stored = json.loads(path.read_text())
     except Timeout:
         raise EnvironmentFailure(
@@ -45,9 +47,8 @@ def run_once[T](cluster: Cluster, name: str, setup: Callable[[], T]) -> T:
     return result
 
 
-def _set_up(cluster: Cluster, name: str, setup: Callable[[], Any]) -> str:
+def _set_up(clusters: Sequence[ConnectedCluster], name: str, setup: Callable[[], Any]) -> str:
     """Calls ``setup`` with a shared namespace as the default of all clusters, and returns its result as JSON."""
-    clusters = cluster.running_test.clusters if cluster.running_test else [cluster]
     outer = {each: each.test_namespace for each in clusters}
     for each in clusters:
         each.test_namespace = cache(partial(_shared_namespace, each, name))
@@ -64,7 +65,7 @@ def _set_up(cluster: Cluster, name: str, setup: Callable[[], Any]) -> str:
         raise UsageError(f"the result of {name} cannot be sent to other workers: {error}") from None
 
 
-def _shared_namespace(cluster: Cluster, setup_name: str) -> str:
+def _shared_namespace(cluster: ConnectedCluster, setup_name: str) -> str:
     """Creates the namespace of a call of `once`. Each worker derives the same name, for each cluster."""
     digest = sha256(f"{cluster.guard.run.id}/{setup_name}".encode()).hexdigest()
     name = f"k8sha-shared-{digest[:10]}"

@@ -11,8 +11,7 @@ from pytest_k8sha.audits import (
     index_irregularities,
     plan_changes,
 )
-from pytest_k8sha.audits.irregularity import Irregularity as Irregularity
-from pytest_k8sha.audits.irregularity import days_text
+from pytest_k8sha.audits.irregularity import Irregularity, days_text
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.text import plural

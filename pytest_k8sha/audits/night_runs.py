@@ -22,7 +22,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.audits.night_coverage import Category
     from pytest_k8sha.drills.continuity.index.reader import Index, IndexedRun
     from pytest_k8sha.drills.continuity.period import Period
-    from pytest_k8sha.results.model import Digest, Totals
+    from pytest_k8sha.results.run_view import Digest
+    from pytest_k8sha.results.totals import Totals
 
 State = Literal[
     "checked",

@@ -30,8 +30,9 @@ from pytest_k8sha.nightly.history.suggestions import as_problems
 from pytest_k8sha.results import threshold
 from pytest_k8sha.results.findings import offenders
 from pytest_k8sha.results.merge import merge
-from pytest_k8sha.results.model import Digest, severity_rank
+from pytest_k8sha.results.model import severity_rank
 from pytest_k8sha.results.not_checked import prerequisites
+from pytest_k8sha.results.run_view import Digest
 
 if TYPE_CHECKING:
     from pytest_k8sha.drills.continuity.index.reader import Index

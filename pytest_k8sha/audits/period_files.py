@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.safety.hash_chain import RecordFile
     from pytest_k8sha.drills.continuity.drill_record import DrillResult
     from pytest_k8sha.drills.controls import ControlMapping
-    from pytest_k8sha.results.model import Digest
+    from pytest_k8sha.results.run_view import Digest
 
 _SHARE_OF_RECORDS = 0.9
 """How much of a pack's size limit the records may fill. The rest is for the pages and the signatures."""

@@ -22,7 +22,7 @@ from pytest_k8sha.results import rendering
 from pytest_k8sha.results.formats import pdf
 
 if TYPE_CHECKING:
-    from pytest_k8sha.audits.irregularities import Irregularity
+    from pytest_k8sha.audits.irregularity import Irregularity
     from pytest_k8sha.audits.period_summary import Summary
     from pytest_k8sha.audits.signing import SigningKey
     from pytest_k8sha.drills.continuity.drill_record import DrillResult

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from pytest_k8sha.drills.continuity.period import Period
-    from pytest_k8sha.results.model import Digest
+    from pytest_k8sha.results.run_view import Digest
 
 
 @dataclass

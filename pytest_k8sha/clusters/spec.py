@@ -20,10 +20,7 @@ from pydantic import (
 )
 
 from pytest_k8sha.clusters.chart_spec import OptionalChart
-from pytest_k8sha.clusters.expectations import Destination as Destination
-from pytest_k8sha.clusters.expectations import Expectations as Expectations
-from pytest_k8sha.clusters.expectations import Visitor as Visitor
-from pytest_k8sha.clusters.expectations import address
+from pytest_k8sha.clusters.expectations import Expectations, address
 from pytest_k8sha.core.errors import FileProblem, UsageError
 from pytest_k8sha.core.kubernetes.names import is_dns_label
 from pytest_k8sha.core.model import METADATA_SERVICE, NOWHERE, Impact

@@ -16,7 +16,7 @@ from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.drills import database_ledger
-from pytest_k8sha.drills.database_ledger import LeaderStore as LeaderStore
+from pytest_k8sha.drills.database_ledger import LeaderStore
 from pytest_k8sha.drills.two_writers import Writers
 from pytest_k8sha.experiments.probes.api import apiread
 from pytest_k8sha.experiments.probes.availability import availability

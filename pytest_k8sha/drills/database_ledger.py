@@ -17,7 +17,8 @@ from pytest_k8sha.experiments.writes.data_loss.writes import Record, WriteOutcom
 
 if TYPE_CHECKING:
     from pytest_k8sha.drills import spec
-    from pytest_k8sha.experiments.databases.operators import Connection, Database
+    from pytest_k8sha.experiments.databases.database import Connection
+    from pytest_k8sha.experiments.databases.operators import Database
 
 ELECTION_TIMEOUT = 30.0
 

@@ -19,7 +19,8 @@ from pytest_k8sha.lint.for_systems.custom_resources import (
     PASSIVE_RESOURCES,
     ManifestAutoscaler,
 )
-from pytest_k8sha.models.rbac.access import Pair, Rule
+from pytest_k8sha.models.rbac.access import Rule
+from pytest_k8sha.models.rbac.access_types import Pair
 from pytest_k8sha.models.workloads.custom_kinds import (
     WORKLOAD_KINDS,
     WorkloadKind,

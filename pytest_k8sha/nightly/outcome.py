@@ -18,8 +18,9 @@ from pytest_k8sha.results import threshold
 from pytest_k8sha.results.exceptions import Exceptions, Rule, apply
 from pytest_k8sha.results.findings import Offender, offenders
 from pytest_k8sha.results.formats import exports
-from pytest_k8sha.results.model import ReportModel, Selection, severity_rank
+from pytest_k8sha.results.model import ReportModel, severity_rank
 from pytest_k8sha.results.ownership import exposure
+from pytest_k8sha.results.ownership.selection import Selection
 from pytest_k8sha.results.ownership.teams import narrow, select, team_names
 from pytest_k8sha.results.problems import Problem, problems
 from pytest_k8sha.results.shared_values import unchanged

@@ -433,8 +433,9 @@ def availability(_k8sha: Session, request: pytest.FixtureRequest) -> Callable[..
                 cluster.faults.thaw("kube-scheduler")
     """
     from pytest_k8sha.plugin.fixture_support.fixture_helpers import prober
+    from pytest_k8sha.plugin.fixture_support.running_test import KEY
 
-    return prober(_k8sha, request)
+    return prober(_k8sha, request.config.stash[KEY], request)
 
 
 @pytest.fixture
@@ -450,8 +451,9 @@ def chaos(_k8sha: Session, cluster: Cluster, judge: Judge, request: pytest.Fixtu
                 chaos.run("restart-scheduler.yaml")
     """
     from pytest_k8sha.plugin.fixture_support.chaos_arguments import state_of
+    from pytest_k8sha.plugin.fixture_support.running_test import KEY
 
-    return state_of(_k8sha, request.node).on(cluster, judge)
+    return state_of(_k8sha, request.node).on(cluster, judge, request.config.stash[KEY])
 
 
 @pytest.fixture(scope="session")

@@ -5,11 +5,15 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.text import plural
-from pytest_k8sha.results.model import WORST_FIRST, ClusterView, ReportModel, Result, Totals
+from pytest_k8sha.results.model import WORST_FIRST, ClusterView, ReportModel, Result
+
+if TYPE_CHECKING:
+    from pytest_k8sha.results.totals import Totals
 
 SYMBOLS = {
     Verdict.PASSED: "✓",

@@ -24,18 +24,10 @@ from pytest_k8sha.core.upgrade import records as upgrade
 from pytest_k8sha.results import copies, searches
 from pytest_k8sha.results.failed_drills import FailedDrills
 from pytest_k8sha.results.fields import Else, Words, moment, read, reader
-from pytest_k8sha.results.model import (
-    ClusterView,
-    Digest,
-    Earlier,
-    RehearsedPatch,
-    ReportModel,
-    Result,
-    RunView,
-    Teardown,
-)
+from pytest_k8sha.results.model import ClusterView, Earlier, RehearsedPatch, ReportModel, Result
 from pytest_k8sha.results.ownership import owners
 from pytest_k8sha.results.recovery.restore_log import RestoreLog, cluster_uid
+from pytest_k8sha.results.run_view import Digest, RunView, Teardown
 
 _PATCHES = reader(Annotated[dict[str, Annotated[RehearsedPatch, Else()]], Else({})])
 _UNREAD = reader(Annotated[dict[str, dict[str, str]], Else({})])

@@ -35,16 +35,14 @@ from pytest_k8sha.results.fields import (
     deduplicated,
     read,
 )
-from pytest_k8sha.results.ownership.selection import Selection as Selection
-from pytest_k8sha.results.run_view import Digest as Digest  # noqa: TC001
-from pytest_k8sha.results.run_view import RunView as RunView  # noqa: TC001
-from pytest_k8sha.results.run_view import Teardown as Teardown  # noqa: TC001
-from pytest_k8sha.results.totals import Totals as Totals
+from pytest_k8sha.results.ownership.selection import Selection
+from pytest_k8sha.results.totals import Totals
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.dependencies.graph import DependencyMap
     from pytest_k8sha.results.ownership.owners import Owners
     from pytest_k8sha.results.recovery.rows import RestoreRow
+    from pytest_k8sha.results.run_view import Digest, RunView, Teardown
 
 SEVERITIES = ("critical", "high", "medium", "low", "")
 """Worst first. Tests that are not checks have no severity, and come last."""

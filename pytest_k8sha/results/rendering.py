@@ -23,19 +23,14 @@ from pytest_k8sha.results.dependencies import text as map_text
 from pytest_k8sha.results.dependencies.unobserved import unobserved
 from pytest_k8sha.results.fields import moment
 from pytest_k8sha.results.labels import cut
-from pytest_k8sha.results.model import (
-    SEVERITIES,
-    WORST_FIRST,
-    Result,
-    Totals,
-    severity_rank,
-    together,
-)
+from pytest_k8sha.results.model import SEVERITIES, WORST_FIRST, Result, severity_rank, together
 from pytest_k8sha.results.recovery import text as recovery_text
 from pytest_k8sha.results.sections.timeline import called, interval, measured
 
 if TYPE_CHECKING:
     from jinja2 import Environment, Template
+
+    from pytest_k8sha.results.totals import Totals
 
 
 TEMPLATES = Path(__file__).parent / "templates"

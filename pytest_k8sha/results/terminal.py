@@ -29,10 +29,8 @@ from pytest_k8sha.results.overview.changes import (
     since_earlier,
 )
 from pytest_k8sha.results.overview.entries import Entries
-from pytest_k8sha.results.overview.entries import reference as reference
 from pytest_k8sha.results.overview.footer import FOOTER_ROWS, Footer
-from pytest_k8sha.results.overview.measured_outages import outages as outages
-from pytest_k8sha.results.overview.measured_outages import outages_part
+from pytest_k8sha.results.overview.measured_outages import outages, outages_part
 from pytest_k8sha.results.overview.notices import Notices
 from pytest_k8sha.results.overview.priorities import ENTRY, ESSENTIAL, EXPLANATION, status
 from pytest_k8sha.results.problems import Problem, TodoItem, first_entries, problems

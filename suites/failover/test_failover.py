@@ -16,7 +16,7 @@ from pytest_k8sha.systems.alertmanager import checks as alertmanager
 if TYPE_CHECKING:
     from pytest_k8sha.experiments.failover.plan import Alerts
     from pytest_k8sha.experiments.failover.scenarios.environment import DrillEnvironment
-    from pytest_k8sha.experiments.failover.scenarios.scenarios import Trial
+    from pytest_k8sha.experiments.failover.scenarios.trial import Trial
 
 
 @pytest.fixture(scope="session")

@@ -25,8 +25,9 @@ from pytest_k8sha.core.kubernetes.pod_status import (
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.models.diagnosis.pods import restart_remedy
 from pytest_k8sha.models.workloads import unmanaged_pods
-from pytest_k8sha.models.workloads.inventory import YOUNG, recovered, without
+from pytest_k8sha.models.workloads.inventory import recovered, without
 from pytest_k8sha.models.workloads.model import age, require
+from pytest_k8sha.models.workloads.starting import YOUNG
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster

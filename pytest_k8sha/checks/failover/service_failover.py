@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.failover.plan import Objectives
     from pytest_k8sha.experiments.failover.scenarios.environment import DrillEnvironment
-    from pytest_k8sha.experiments.failover.scenarios.scenarios import Trial
+    from pytest_k8sha.experiments.failover.scenarios.trial import Trial
     from pytest_k8sha.experiments.writes.data_loss.loss import Loss
 
 

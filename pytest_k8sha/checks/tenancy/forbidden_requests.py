@@ -15,7 +15,9 @@ from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.safety.guard import Target
 from pytest_k8sha.core.verdicts.denial import ESCALATION, RBAC, attribute
 from pytest_k8sha.models.rbac import cloud_roles, grants
-from pytest_k8sha.models.rbac.access import READING, Pair, Rule, Scan, review_access, trace_bindings
+from pytest_k8sha.models.rbac.access import Rule, review_access, trace_bindings
+from pytest_k8sha.models.rbac.access_scan import Scan
+from pytest_k8sha.models.rbac.access_types import READING, Pair
 from pytest_k8sha.models.rbac.authorizers import ALLOWS_MORE, REQUESTS_DIFFER, Authorizers
 from pytest_k8sha.models.rbac.writers import permitted
 from pytest_k8sha.models.tenants.discovery.namespace_owners import metadata_remedy

@@ -190,7 +190,7 @@ def nightly(
     from pytest_k8sha.nightly.failures import Failures
     from pytest_k8sha.nightly.night_index import NightIndex
     from pytest_k8sha.nightly.outcome import NightOutcome
-    from pytest_k8sha.results.model import Selection
+    from pytest_k8sha.results.ownership.selection import Selection
 
     receivers = resolve(notify)
     typed_names = [*selection, *skip, *cluster, *team, *namespace, night, fleet, exceptions]

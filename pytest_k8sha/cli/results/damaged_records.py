@@ -10,7 +10,7 @@ from pytest_k8sha.core.safety.hash_chain import RecordFile, damage_warning
 from pytest_k8sha.core.text import one_line
 
 if TYPE_CHECKING:
-    from pytest_k8sha.results.model import Digest
+    from pytest_k8sha.results.run_view import Digest
 
 
 def warn(records: Iterable[Digest | RecordFile]) -> None:

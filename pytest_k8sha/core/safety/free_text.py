@@ -11,7 +11,6 @@ from typing import Literal
 from pytest_k8sha.core.safety import cluster_secrets
 from pytest_k8sha.core.safety.messages import redact_message
 from pytest_k8sha.core.safety.redact import MASK, Redactor
-from pytest_k8sha.core.safety.urls import origin_of as origin_of
 from pytest_k8sha.core.safety.urls import redact_path
 from pytest_k8sha.core.safety.vocabulary import common_words
 from pytest_k8sha.core.text import one_line

@@ -11,11 +11,12 @@ from datetime import date, timedelta
 from typing import TYPE_CHECKING, Any, Literal
 
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.plan_file import plain_text
 from pytest_k8sha.core.text import one_line
 from pytest_k8sha.drills.continuity.history import carried_out, is_backdated, outcome
 from pytest_k8sha.drills.continuity.period import Period
 from pytest_k8sha.drills.continuity.schedule import PlannedDrill
-from pytest_k8sha.models.impact_analysis.entries import duration_text, plain_text
+from pytest_k8sha.models.impact_analysis.entries import duration_text
 
 if TYPE_CHECKING:
     from pytest_k8sha.drills.continuity.drill_record import DrillResult

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 from pydantic import BeforeValidator, Field
 
-from pytest_k8sha.core.plan_file import PlanModel
-from pytest_k8sha.models.impact_analysis.entries import Date, Entry, Level, Time, cycle, plain_text
+from pytest_k8sha.core.plan_file import PlanModel, plain_text
+from pytest_k8sha.models.impact_analysis.entries import Date, Entry, Level, Time, cycle
 
 if TYPE_CHECKING:
     from datetime import date

@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 from pydantic import BeforeValidator, Field
 
-from pytest_k8sha.models.impact_analysis.entries import ASSUMED_UTC, Entry, Time, plain_text
+from pytest_k8sha.core.plan_file import plain_text
+from pytest_k8sha.models.impact_analysis.entries import ASSUMED_UTC, Entry, Time
 
 if TYPE_CHECKING:
     from datetime import datetime

@@ -10,9 +10,9 @@ from functools import reduce
 from operator import getitem
 from typing import TYPE_CHECKING, Any, get_args
 
+from pytest_k8sha.core.plan_file import plain_text
 from pytest_k8sha.drills.continuity.editing import edited
 from pytest_k8sha.drills.continuity.improvements import Improvement, Status, Tracking
-from pytest_k8sha.models.impact_analysis.entries import plain_text
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.errors import FileProblem

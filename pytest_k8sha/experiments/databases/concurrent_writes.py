@@ -33,8 +33,9 @@ from pytest_k8sha.experiments.writes.data_loss.split_brain import (
 from pytest_k8sha.experiments.writes.data_loss.writes import Attempt, Record, WriteOutcome
 
 if TYPE_CHECKING:
+    from pytest_k8sha.experiments.databases.database import Connection
     from pytest_k8sha.experiments.databases.engine import Endpoint
-    from pytest_k8sha.experiments.databases.operators import Connection, Database
+    from pytest_k8sha.experiments.databases.operators import Database
     from pytest_k8sha.experiments.writes.data_loss.loss import Loss
 
 RATE = 4.0

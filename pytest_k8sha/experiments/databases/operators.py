@@ -8,8 +8,6 @@ from typing import TYPE_CHECKING, Protocol
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.experiments.databases import discovery
-from pytest_k8sha.experiments.databases.database import ELECTION_TIMEOUT as ELECTION_TIMEOUT
-from pytest_k8sha.experiments.databases.database import Connection as Connection
 from pytest_k8sha.experiments.databases.database import Database as Database  # noqa: TC001 - a public name of this module
 from pytest_k8sha.experiments.databases.database import SplitBrain as SplitBrain
 from pytest_k8sha.experiments.databases.database import await_primary as await_primary

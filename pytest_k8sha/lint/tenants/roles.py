@@ -15,7 +15,7 @@ from pytest_k8sha.lint.declarations import lint_rule
 from pytest_k8sha.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.lint.tenants.rules import WIDE_ROLE
 from pytest_k8sha.models.rbac import access
-from pytest_k8sha.models.rbac.access import Pair
+from pytest_k8sha.models.rbac.access_types import Pair
 from pytest_k8sha.models.rbac.rbac_rules import GROUP as RBAC
 
 if TYPE_CHECKING:

@@ -34,7 +34,7 @@ from pytest_k8sha.models.diagnosis import conditions, probe_kills
 from pytest_k8sha.models.diagnosis.scheduling import Scheduling
 from pytest_k8sha.models.diagnosis.state import IN_PROGRESS, ClusterState, created
 from pytest_k8sha.models.diagnosis.symptom import NEVER, Symptom, identifier, quote
-from pytest_k8sha.models.workloads.inventory import YOUNG
+from pytest_k8sha.models.workloads.starting import YOUNG
 from pytest_k8sha.models.workloads.unmanaged_pods import runs_to_completion
 
 if TYPE_CHECKING:

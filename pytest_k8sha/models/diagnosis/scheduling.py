@@ -22,7 +22,7 @@ from pytest_k8sha.models.diagnosis.symptom import MESSAGE_LENGTH, Symptom, quote
 from pytest_k8sha.models.nodes.node_lifecycle import is_temporary
 from pytest_k8sha.models.scheduler.node_filters import NodeFilters, NodeNames
 from pytest_k8sha.models.scheduler.spread_terms import required_affinity
-from pytest_k8sha.models.workloads.inventory import YOUNG
+from pytest_k8sha.models.workloads.starting import YOUNG
 from pytest_k8sha.models.workloads.unmanaged_pods import runs_to_completion
 
 if TYPE_CHECKING:

@@ -27,8 +27,8 @@ from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.storage import claims_of, storage_class_of
 from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
 from pytest_k8sha.core.model import LABEL_RUN, ObjectRef
-from pytest_k8sha.models.workloads.inventory import YOUNG
 from pytest_k8sha.models.workloads.namespaces import has_own_name
+from pytest_k8sha.models.workloads.starting import YOUNG
 from pytest_k8sha.models.workloads.unmanaged_pods import runs_to_completion
 
 if TYPE_CHECKING:

@@ -36,7 +36,8 @@ from pytest_k8sha.core.kubernetes.quantity import parse
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 from pytest_k8sha.core.kubernetes.versions import minor_of
 from pytest_k8sha.models.nodes import node_lifecycle
-from pytest_k8sha.models.rbac.access import Pair, Rule
+from pytest_k8sha.models.rbac.access import Rule
+from pytest_k8sha.models.rbac.access_types import Pair
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
@@ -367,7 +368,9 @@ def _leaderless(cluster: ConnectedCluster, deadline: clock.Deadline) -> Iterator
 
 
 def _read_certificate(
-    cluster: ConnectedCluster, deadline: clock.Deadline, status: ClusterStatus  # noqa: ARG001
+    cluster: ConnectedCluster,  # noqa: ARG001
+    deadline: clock.Deadline,
+    status: ClusterStatus,
 ) -> None:
     """Reads the serving certificate directly: a context that skips verification would not notice its expiry."""
     url = urlsplit(status.server)

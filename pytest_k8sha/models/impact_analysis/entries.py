@@ -22,8 +22,7 @@ from pydantic import (
 from pydantic_core import CoreSchema, InitErrorDetails, PydanticCustomError
 
 from pytest_k8sha.core import durations
-from pytest_k8sha.core.plan_file import PlanModel, Seconds, parse_date
-from pytest_k8sha.core.plan_file import plain_text as plain_text
+from pytest_k8sha.core.plan_file import PlanModel, Seconds, parse_date, plain_text
 from pytest_k8sha.core.yaml_io.models import errors_of
 
 if TYPE_CHECKING:

@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
-from pytest_k8sha.models.rbac.access import Pair, Rule
+from pytest_k8sha.models.rbac.access import Rule
+from pytest_k8sha.models.rbac.access_types import Pair
 from pytest_k8sha.models.rbac.rbac_rules import RbacRules
 from pytest_k8sha.models.tenants.discovery.namespace_owners import is_managed_label
 

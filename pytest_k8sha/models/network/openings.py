@@ -19,7 +19,7 @@ from pytest_k8sha.models.network.kubernetes_steps import not_isolated
 from pytest_k8sha.models.network.port_ranges import PortRange, in_words
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.spec import Visitor
+    from pytest_k8sha.clusters.expectations import Visitor
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.models.network.endpoints import Labels, Namespace, Pod
     from pytest_k8sha.models.network.steps import AllowRule

@@ -17,11 +17,8 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from pytest_k8sha.core.errors import K8shaError, RequestError
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.models.rbac.access_sample import confirm, plan
-from pytest_k8sha.models.rbac.access_scan import Questions as Questions
-from pytest_k8sha.models.rbac.access_scan import Scan as Scan
-from pytest_k8sha.models.rbac.access_types import HARMLESS as HARMLESS
-from pytest_k8sha.models.rbac.access_types import READING as READING
-from pytest_k8sha.models.rbac.access_types import Pair as Pair
+from pytest_k8sha.models.rbac.access_scan import Questions, Scan
+from pytest_k8sha.models.rbac.access_types import Pair
 from pytest_k8sha.models.rbac.access_types import Rule as Rule
 from pytest_k8sha.models.rbac.authorizers import ALLOWS_MORE, REVIEWS, Authorizers
 from pytest_k8sha.models.rbac.rbac_rules import RbacRules

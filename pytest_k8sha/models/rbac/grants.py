@@ -20,15 +20,15 @@ from pytest_k8sha.core.kubernetes.selectors import selects
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.safety.guard import escape
 from pytest_k8sha.core.text import shorten
-from pytest_k8sha.models.rbac.access import Pair, Rule
+from pytest_k8sha.models.rbac.access import Rule
 from pytest_k8sha.models.rbac.default_permissions import WithDistributions
-from pytest_k8sha.models.rbac.rbac_rules import FOR_USERS as FOR_USERS
 from pytest_k8sha.models.rbac.rbac_rules import subject_name
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.models.diagnosis.failure_state.object_reader import Reader
+    from pytest_k8sha.models.rbac.access_types import Pair
     from pytest_k8sha.models.tenants.tenant import Persona
 
 RBAC_REASON = re.compile(

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
 from pytest_k8sha.core.kubernetes.selectors import selects
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.models.rbac.access import READING, Pair
+from pytest_k8sha.models.rbac.access_types import READING, Pair
 from pytest_k8sha.models.rbac.default_permissions import DEFAULT_PERMISSIONS, WithDistributions
 from pytest_k8sha.models.rbac.grants import DEFAULT_BINDINGS, format_rule
 from pytest_k8sha.models.rbac.rbac_rules import ANONYMOUS, API_VERSION, UNAUTHENTICATED

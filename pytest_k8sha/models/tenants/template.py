@@ -14,9 +14,10 @@ from typing import TYPE_CHECKING, Any
 
 from pydantic import BaseModel, ConfigDict, Field
 
+from pytest_k8sha.clusters.expectations import Expectations
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.kube.normalize import built_in
-from pytest_k8sha.clusters.spec import Expectations, PersonaSpec, TenantSpec
+from pytest_k8sha.clusters.spec import PersonaSpec, TenantSpec
 from pytest_k8sha.core.errors import ApiError, FileProblem, FileProblems, UsageError
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.model import LABEL_RUN

@@ -23,9 +23,10 @@ if TYPE_CHECKING:
     from pydantic import BaseModel
 
     from pytest_k8sha.clusters.cluster import ConnectedCluster
+    from pytest_k8sha.clusters.expectations import Expectations
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.clusters.kube.resources import Resource
-    from pytest_k8sha.clusters.spec import Expectations, TenantSpec
+    from pytest_k8sha.clusters.spec import TenantSpec
     from pytest_k8sha.clusters.verbs.references import Reference
     from pytest_k8sha.core.kubernetes.objects import Object
 
@@ -392,7 +393,7 @@ class Tenant:
     @property
     def expects(self) -> Expectations:
         """The rules that the tenant's pods are declared to follow; empty if none were declared."""
-        from pytest_k8sha.clusters.spec import Expectations
+        from pytest_k8sha.clusters.expectations import Expectations
 
         return (self.spec.expects if self.spec else None) or Expectations()
 

@@ -20,7 +20,6 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.models.workloads import owners, starting
 from pytest_k8sha.models.workloads.model import Inventory, Workload
 from pytest_k8sha.models.workloads.namespaces import has_own_name, is_managed
-from pytest_k8sha.models.workloads.starting import YOUNG as YOUNG
 from pytest_k8sha.models.workloads.workload import KINDS as KINDS
 
 if TYPE_CHECKING:

@@ -18,9 +18,10 @@ from pytest_k8sha.nightly.history.model import DAY, Expiry, History, Point
 from pytest_k8sha.nightly.history.suggestions import as_problems
 from pytest_k8sha.results import copies
 from pytest_k8sha.results.exceptions import Rule, covering, covering_its_cause
-from pytest_k8sha.results.model import ReportModel, Selection, severity_rank
+from pytest_k8sha.results.model import ReportModel, severity_rank
 from pytest_k8sha.results.ownership import exposure
 from pytest_k8sha.results.ownership.owners import Owners
+from pytest_k8sha.results.ownership.selection import Selection
 from pytest_k8sha.results.ownership.teams import narrow
 from pytest_k8sha.results.shared_values import unchanged
 from pytest_k8sha.results.tracking.tracker import combined_ids

@@ -71,7 +71,7 @@ class ChaosMarker:
 
             live = None
             if cluster_name and _runs_around_function(item, state):
-                chaos = state.on(self._session.cluster(cluster_name), judge_of(item))
+                chaos = state.on(self._session.cluster(cluster_name), judge_of(item), self._test)
                 with suppress(NoTargets):  # the function may apply the workload
                     live = stack.enter_context(chaos.running())
 

@@ -17,12 +17,12 @@ from pytest_k8sha.clusters.verbs.sources import Source, read
 from pytest_k8sha.core.errors import ApiError, ImpactRefused, K8shaError, NotEvaluated
 from pytest_k8sha.core.model import LABEL_RUN, Impact, ObjectRef, Verdict, nonce
 from pytest_k8sha.models.diagnosis.failure_state import diagnostics
-from pytest_k8sha.plugin.fixture_support import running_test
 from pytest_k8sha.plugin.item_state import Case, case_of
 
 if TYPE_CHECKING:
     import pytest
 
+    from pytest_k8sha.api.running_test import RunningTest
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.experiments.probes.availability import Probe
     from pytest_k8sha.experiments.probes.target import Target
@@ -186,13 +186,15 @@ class Applier:
         return bool((obj["metadata"].get("labels") or {}).get(LABEL_RUN) == self._cluster.run.id)
 
 
-def prober(session: Session, request: pytest.FixtureRequest) -> Callable[..., Probe]:
+def prober(
+    session: Session, test: RunningTest, request: pytest.FixtureRequest
+) -> Callable[..., Probe]:
     """Returns `pytest_k8sha.availability` with the run's journal and a sample file next to the record. In a test that
     uses the fixture `chaos`, the marker's objective is the default."""
     from pytest_k8sha.experiments.probes.enforced_probe import availability
 
     def start(target: str | Target, **options: Any) -> Probe:
-        options.setdefault("samples", session.config.stash[running_test.KEY].new_sample_file())
+        options.setdefault("samples", test.new_sample_file())
         if "chaos" in request.fixturenames:
             options.setdefault("objective", request.getfixturevalue("chaos").objective)
 

@@ -45,9 +45,16 @@ class PytestTest(RunningTest):
         self._fixture_requests: list[pytest.FixtureRequest] = []
         self._names: dict[pytest.Item | pytest.FixtureRequest, str] = {}
         self._created: dict[tuple[int, str], str] = {}
-        self._fixture_forwards: list[tuple[str | None, Cluster, Object]] = []
+        self._fixture_forwards: list[tuple[str | None, ConnectedCluster, Object]] = []
         """The pods that active wider-scoped fixtures forward a port to, each with the fixture's name."""
         self._lock = threading.RLock()
+
+    def attach(self, cluster: Cluster) -> None:
+        """Makes a cluster work for this test and all later ones."""
+        cluster.running_test = self
+        cluster.test_namespace = partial(self.default_namespace, cluster)
+        cluster.node_images.progress = self.say
+        self.clusters.append(cluster)
 
     def pytest_runtest_setup(self, item: pytest.Item) -> None:
         self._item = item
@@ -84,7 +91,7 @@ class PytestTest(RunningTest):
             if isinstance(applier, Applier) and cluster.name == case.cluster:
                 finalize(self.session, cluster, applier._outside_namespaces)  # noqa: SLF001 - no part of the API
 
-    def _finalize(self, cluster: Cluster, namespace: str) -> None:
+    def _finalize(self, cluster: ConnectedCluster, namespace: str) -> None:
         finalize(self.session, cluster, lambda: finalizers.objects_in(cluster.client, namespace))
 
     @pytest.hookimpl(trylast=True)
@@ -177,11 +184,11 @@ class PytestTest(RunningTest):
     # Its namespaces
 
     @override
-    def default_namespace(self, cluster: Cluster) -> str:
+    def default_namespace(self, cluster: ConnectedCluster) -> str:
         with self._lock:  # async tests call cluster methods from several threads
             return self._default_namespace(cluster)
 
-    def _default_namespace(self, cluster: Cluster) -> str:
+    def _default_namespace(self, cluster: ConnectedCluster) -> str:
         request = self.scope
         case = case_of(self._item) if self._item else None
         if not self._fixture_requests and case and case.cluster == cluster.name:
@@ -220,7 +227,7 @@ class PytestTest(RunningTest):
         return case.namespaces_on(cluster.name) if case else []
 
     @override
-    def note_namespace(self, cluster: Cluster, namespace: str) -> None:
+    def note_namespace(self, cluster: ConnectedCluster, namespace: str) -> None:
         case = case_of(self._item) if self._item else None
         if case and case.spec is None:
             case.used.setdefault(cluster.name, {})[namespace] = None
@@ -231,7 +238,9 @@ class PytestTest(RunningTest):
             self.scope.addfinalizer(partial(_forget_fixture_namespace, cluster, namespace))
 
     @override
-    def before_apply(self, cluster: Cluster, resource: Resource, name: str, namespace: str) -> None:
+    def before_apply(
+        self, cluster: ConnectedCluster, resource: Resource, name: str, namespace: str
+    ) -> None:
         self.tenant_cleanup.before_apply(cluster, resource, name, namespace)
 
     # Its report
@@ -252,11 +261,11 @@ class PytestTest(RunningTest):
         self.session.progress.warn(text)
 
     @override
-    def leave(self, what: str, cluster: Cluster, error: Exception) -> None:
+    def leave(self, what: str, cluster: ConnectedCluster, error: Exception) -> None:
         self.session.leave(what, cluster.name, error)
 
     @override
-    def note_forward(self, cluster: Cluster, pod: Object) -> None:
+    def note_forward(self, cluster: ConnectedCluster, pod: Object) -> None:
         self._note_forward_of_test(cluster, pod)
 
         # A slice, because the set-up can end while a connection's thread is here.
@@ -265,7 +274,7 @@ class PytestTest(RunningTest):
             self._fixture_forwards.append(entry)
             request.addfinalizer(partial(self._fixture_forwards.remove, entry))
 
-    def _note_forward_of_test(self, cluster: Cluster, pod: Object) -> None:
+    def _note_forward_of_test(self, cluster: ConnectedCluster, pod: Object) -> None:
         item = self._item
         case = case_of(item) if item else None
         if case is None:
@@ -288,7 +297,7 @@ class PytestTest(RunningTest):
 
     @override
     def record_edges(
-        self, cluster: Cluster, edges: list[Edge], namespaces: Collection[str]
+        self, cluster: ConnectedCluster, edges: list[Edge], namespaces: Collection[str]
     ) -> None:
         from pytest_k8sha.plugin.recording import dependencies
 
@@ -309,13 +318,18 @@ class PytestTest(RunningTest):
 
     @override
     def run_checks(
-        self, cluster: Cluster, ids: tuple[str, ...], namespace: str, optional: Collection[str] = ()
+        self,
+        cluster: ConnectedCluster,
+        ids: tuple[str, ...],
+        namespace: str,
+        optional: Collection[str] = (),
     ) -> None:
         from pytest_k8sha.plugin.fixture_support import cluster_check
 
-        cluster_check.run(self, self.session, self.request, cluster, ids, namespace, optional)
+        attached = cast("Cluster", cluster)  # only `Cluster.check` calls this
+        cluster_check.run(self, self.session, self.request, attached, ids, namespace, optional)
 
 
-def _forget_fixture_namespace(cluster: Cluster, namespace: str) -> None:
+def _forget_fixture_namespace(cluster: ConnectedCluster, namespace: str) -> None:
     remaining = [name for name in cluster.fixture_namespaces if name != namespace]
     cluster.fixture_namespaces = remaining

@@ -84,9 +84,9 @@ def _platform_matcher(orders: Sequence[TenantSpec]) -> Callable[[str], bool]:
 
 def validate(session: Session, fleet: Fleet) -> None:
     """Ends the run before its first check if no cluster has a selected team or namespace."""
-    from pytest_k8sha.results.model import Selection
     from pytest_k8sha.results.ownership import teams
     from pytest_k8sha.results.ownership.owners import Owners
+    from pytest_k8sha.results.ownership.selection import Selection
 
     clusters = [Owners.of(Readiness.load(session.folder, name).facts) for name in session.names]
     if not all(owners.complete for owners in clusters):
@@ -227,8 +227,8 @@ def _labelled_objects(cluster: Cluster, teams: Teams, kind: str) -> dict[str, st
 def narrow(session: Session, data: dict[str, Any]) -> None:
     """Removes the subjects of other teams and namespaces from a result, and derives its verdict from the rest."""
     from pytest_k8sha.results.merge import recorded_result
-    from pytest_k8sha.results.model import Selection
     from pytest_k8sha.results.ownership import owners
+    from pytest_k8sha.results.ownership.selection import Selection
     from pytest_k8sha.results.ownership.team_scope import Scope
 
     whole = recorded_result(data, "", "")

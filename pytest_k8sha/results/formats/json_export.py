@@ -23,15 +23,9 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.dependencies.graph import DependencyMap
     from pytest_k8sha.results.exceptions import Exceptions, Rule
     from pytest_k8sha.results.findings import Offender
-    from pytest_k8sha.results.model import (
-        ClusterView,
-        Digest,
-        Measure,
-        ReportModel,
-        Result,
-        RunView,
-        Totals,
-    )
+    from pytest_k8sha.results.model import ClusterView, Measure, ReportModel, Result
+    from pytest_k8sha.results.run_view import Digest, RunView
+    from pytest_k8sha.results.totals import Totals
 
 _RUN_TUPLES = ("argv", "clusters", "namespaces", "teams")
 """The fields of a run that are tuples, and are exported as lists."""

@@ -7,19 +7,12 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 from dataclasses import replace
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import PLATFORM, Verdict
 from pytest_k8sha.results.fields import read
-from pytest_k8sha.results.model import (
-    ClusterView,
-    Finding,
-    ReportModel,
-    Result,
-    RunView,
-    Selection,
-    Teardown,
-)
+from pytest_k8sha.results.model import ClusterView, Finding, ReportModel, Result
 from pytest_k8sha.results.ownership import exposure
 from pytest_k8sha.results.ownership.owners import (
     APPLIED_FACT,
@@ -28,8 +21,12 @@ from pytest_k8sha.results.ownership.owners import (
     by_cluster,
     namespace_of,
 )
+from pytest_k8sha.results.ownership.selection import Selection
 from pytest_k8sha.results.ownership.team_scope import Relation, Scope
 from pytest_k8sha.results.recovery.rows import POINTS, PointRow, RestoreRow
+
+if TYPE_CHECKING:
+    from pytest_k8sha.results.run_view import RunView, Teardown
 
 
 def select(

@@ -19,8 +19,8 @@ from pytest_k8sha.extension import (
     selects,
     value_at,
 )
-from pytest_k8sha.systems.capsule import API_VERSION
-from pytest_k8sha.systems.capsule.namespace_managers import NAMESPACE_WEBHOOK_PATH, TENANT_LABELS
+from pytest_k8sha.systems.capsule import API_VERSION, TENANT_LABELS
+from pytest_k8sha.systems.capsule.namespace_managers import NAMESPACE_WEBHOOK_PATH
 
 ALL_USERS = ("system:authenticated", "system:unauthenticated", "system:serviceaccounts")
 # A group without nested ones, such as "(?:a|b)?". It captures "a|b" and the quantifier.

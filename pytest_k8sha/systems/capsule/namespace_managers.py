@@ -9,8 +9,7 @@ from pytest_k8sha.extension import K8shaError, NamespaceManager, labels_of, valu
 from pytest_k8sha.models.admission import admission_rules
 from pytest_k8sha.models.rbac import grants, rbac_rules
 from pytest_k8sha.models.tenants.discovery.namespace_owners import Owner
-from pytest_k8sha.systems.capsule import CREATED_BY
-from pytest_k8sha.systems.capsule import TENANT_LABELS as TENANT_LABELS
+from pytest_k8sha.systems.capsule import CREATED_BY, TENANT_LABELS
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import ConnectedCluster

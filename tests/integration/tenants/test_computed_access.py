@@ -19,7 +19,8 @@ from pytest_k8sha.core.model import Impact, Run
 from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually, parallel_map
-from pytest_k8sha.models.rbac.access import Pair, review_access
+from pytest_k8sha.models.rbac.access import review_access
+from pytest_k8sha.models.rbac.access_types import Pair
 from pytest_k8sha.models.rbac.authorizers import Authorizers
 from pytest_k8sha.models.tenants.tenant import Persona, Tenant, authorize
 from tests.integration.helpers.local_clusters import make, provider_in

@@ -17,8 +17,9 @@ from pytest_k8sha.core.safety.hash_chain import Line, Record, RecordFile, read
 from pytest_k8sha.results.html import render
 from pytest_k8sha.results.labels import headline
 from pytest_k8sha.results.merge import merge
-from pytest_k8sha.results.model import ReportModel, Totals, together
+from pytest_k8sha.results.model import ReportModel, together
 from pytest_k8sha.results.overview.changes import change_lines
+from pytest_k8sha.results.totals import Totals
 from pytest_k8sha.results.tracking.compare import compare
 
 

@@ -9,7 +9,8 @@ from datetime import date
 import pytest
 
 from pytest_k8sha.results.exceptions import Rule, apply
-from pytest_k8sha.results.model import ClusterView, ReportModel, Selection
+from pytest_k8sha.results.model import ClusterView, ReportModel
+from pytest_k8sha.results.ownership.selection import Selection
 from pytest_k8sha.results.problems import Consequence, problem_lookup, problems, todo_list
 from pytest_k8sha.results.problems.titles import title
 from pytest_k8sha.results.terminal import Overview

@@ -14,8 +14,9 @@ from pytest_k8sha.core.fix import Change, Fix
 from pytest_k8sha.results.exceptions import Rule, apply
 from pytest_k8sha.results.fixes.fix_plan import Target
 from pytest_k8sha.results.merge import merge
-from pytest_k8sha.results.model import ReportModel, Teardown
+from pytest_k8sha.results.model import ReportModel
 from pytest_k8sha.results.problems import problems
+from pytest_k8sha.results.run_view import Teardown
 from pytest_k8sha.results.terminal import Overview, arguments_for
 from tests.unit.cli.test_problem_commands import CAUSE, failure, finding, scale
 from tests.unit.results.test_exceptions import RULE

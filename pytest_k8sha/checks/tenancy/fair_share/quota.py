@@ -32,7 +32,8 @@ from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.verdicts.denial import QUOTA, WEBHOOK, attribute
 from pytest_k8sha.core.verdicts.judge import about
 from pytest_k8sha.core.wait import eventually, parallel_map, wait_at_most
-from pytest_k8sha.models.rbac.access import THREADS, Pair
+from pytest_k8sha.models.rbac.access import THREADS
+from pytest_k8sha.models.rbac.access_types import Pair
 from pytest_k8sha.models.rbac.writers import each_namespace
 from pytest_k8sha.models.tenants import pod_variants
 from pytest_k8sha.models.tenants.discovery.namespace_owners import shared_quota_in

@@ -21,7 +21,8 @@ from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.models.rbac import grants
-from pytest_k8sha.models.rbac.access import READING, VERBS, Pair, Rule
+from pytest_k8sha.models.rbac.access import VERBS, Rule
+from pytest_k8sha.models.rbac.access_types import READING, Pair
 from pytest_k8sha.models.rbac.rbac_public import (
     ANONYMOUS_SUBJECTS,
     account_namespace,

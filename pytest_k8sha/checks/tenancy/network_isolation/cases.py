@@ -17,7 +17,7 @@ from pytest_k8sha.checks.tenancy.network_isolation.convergence import (
     probe_timeout_after,
     settle,
 )
-from pytest_k8sha.checks.tenancy.network_isolation.survey import POD_PORTS, Rules
+from pytest_k8sha.checks.tenancy.network_isolation.survey import POD_PORTS
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.kubernetes.objects import name_of
@@ -29,6 +29,7 @@ from pytest_k8sha.experiments.connections.probing.probe_pods import (
 )
 from pytest_k8sha.models.network import policy as written
 from pytest_k8sha.models.network.connectivity_matrix import Cell, Listener, ProbeResult, cells
+from pytest_k8sha.models.network.rules import Rules
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster

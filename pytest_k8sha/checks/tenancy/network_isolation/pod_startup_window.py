@@ -21,7 +21,6 @@ from pytest_k8sha.checks.tenancy.network_isolation.new_pods import (
 )
 from pytest_k8sha.checks.tenancy.network_isolation.survey import (
     LIFTED_DEADLINE,
-    Rules,
     Survey,
     allow_all,
     remove_allow_all,
@@ -31,6 +30,7 @@ from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.verdicts.judge import about
 from pytest_k8sha.experiments.connections.probing.probe_pods import CONTROL, LABEL
 from pytest_k8sha.models.network.connectivity_matrix import Ask, Listener, cells
+from pytest_k8sha.models.network.rules import Rules
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.verdicts.judge import Judge

@@ -48,7 +48,7 @@ from pytest_k8sha.models.network.endpoints import (
     Pod,
     Service,
 )
-from pytest_k8sha.models.network.rules import Rules as Rules
+from pytest_k8sha.models.network.rules import Rules
 from pytest_k8sha.models.nodes.node_roles import is_control_plane
 
 if TYPE_CHECKING:

@@ -26,9 +26,10 @@ from pytest_k8sha.models.network.evaluate import Evaluator
 
 if TYPE_CHECKING:
     from pytest_k8sha.checks.tenancy.network_isolation.connectivity_table import Table
-    from pytest_k8sha.checks.tenancy.network_isolation.survey import Rules, Survey
+    from pytest_k8sha.checks.tenancy.network_isolation.survey import Survey
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.models.network.policy import Policy
+    from pytest_k8sha.models.network.rules import Rules
 
 MAX_TIMED_POLICIES = 8
 """The maximum number of policies timed per tenant. The others are only listed."""

@@ -23,7 +23,8 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.experiments import tenant_pods as escape_pods
 from pytest_k8sha.experiments.connections.probing.probe_pods import START_DEADLINE
 from pytest_k8sha.models.admission import admission_rules
-from pytest_k8sha.models.rbac.access import Pair, pairs_of_tenants
+from pytest_k8sha.models.rbac.access import pairs_of_tenants
+from pytest_k8sha.models.rbac.access_types import Pair
 from pytest_k8sha.models.tenants import pod_variants
 from pytest_k8sha.models.tenants.subjects import about_persona, about_tenant
 from pytest_k8sha.models.tenants.tenant import authorize

@@ -29,7 +29,8 @@ from pytest_k8sha.core.errors import ApiError, RequestError, WaitTimeout
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually, parallel_map
 from pytest_k8sha.models.rbac import grants
-from pytest_k8sha.models.rbac.access import Pair, review_access
+from pytest_k8sha.models.rbac.access import review_access
+from pytest_k8sha.models.rbac.access_types import Pair
 from pytest_k8sha.models.rbac.rbac_public import binding_name
 from pytest_k8sha.models.rbac.writers import permitted
 from pytest_k8sha.models.tenants import credentials

@@ -29,8 +29,8 @@ from pytest_k8sha.core.verdicts.denial import RBAC, attribute
 from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.lint.manifest_rules import tenancy_rules
 from pytest_k8sha.models.rbac import cloud_roles, grants
-from pytest_k8sha.models.rbac.access import THREADS, Pair, Scan, review_access, scan, served_pairs
-from pytest_k8sha.models.rbac.access_types import READING
+from pytest_k8sha.models.rbac.access import THREADS, review_access, scan, served_pairs
+from pytest_k8sha.models.rbac.access_types import READING, Pair
 from pytest_k8sha.models.rbac.rbac_rules import ANONYMOUS, API_VERSION, UNAUTHENTICATED
 from pytest_k8sha.models.tenants.discovery.namespace_owners import confining_webhook
 from pytest_k8sha.models.tenants.subjects import about_persona
@@ -40,6 +40,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.model import ObjectRef
     from pytest_k8sha.core.verdicts.judge import Judge
+    from pytest_k8sha.models.rbac.access_scan import Scan
 
 # The verbs that write, and can therefore be sent as dry runs.
 DRY = ("create", "update", "patch", "delete", "deletecollection")

@@ -25,7 +25,7 @@ from pytest_k8sha.core.errors import ActingFailed
 from pytest_k8sha.core.model import Impact, nonce
 from pytest_k8sha.core.verdicts.denial import ADMISSION, ESCALATION, RBAC
 from pytest_k8sha.core.verdicts.judge import about
-from pytest_k8sha.models.rbac.access import Pair
+from pytest_k8sha.models.rbac.access_types import Pair
 from pytest_k8sha.models.tenants.subjects import about_persona
 
 if TYPE_CHECKING:

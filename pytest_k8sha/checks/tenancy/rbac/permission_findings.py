@@ -12,7 +12,7 @@ from pytest_k8sha.models.rbac.rbac_rules import FOR_USERS
 from pytest_k8sha.models.workloads.namespaces import is_system
 
 if TYPE_CHECKING:
-    from pytest_k8sha.models.rbac.access import Pair
+    from pytest_k8sha.models.rbac.access_types import Pair
     from pytest_k8sha.models.tenants.tenant import Persona
 
 

@@ -25,7 +25,8 @@ from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.verdicts.denial import RBAC, expect_denied, judge_denial
 from pytest_k8sha.core.verdicts.judge import about
 from pytest_k8sha.models.rbac import grants
-from pytest_k8sha.models.rbac.access import Pair, Rule, pairs_of_tenants
+from pytest_k8sha.models.rbac.access import Rule, pairs_of_tenants
+from pytest_k8sha.models.rbac.access_types import Pair
 from pytest_k8sha.models.rbac.rbac_rules import API_VERSION, RbacRules
 from pytest_k8sha.models.tenants.discovery import bound_personas
 from pytest_k8sha.models.tenants.subjects import about_persona

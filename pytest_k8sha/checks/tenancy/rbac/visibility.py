@@ -28,7 +28,9 @@ from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.verdicts.denial import RBAC, judge_denial
 from pytest_k8sha.models.rbac import cloud_roles, grants
-from pytest_k8sha.models.rbac.access import HARMLESS, Pair, Scan, rules_of
+from pytest_k8sha.models.rbac.access import rules_of
+from pytest_k8sha.models.rbac.access_scan import Scan
+from pytest_k8sha.models.rbac.access_types import HARMLESS, Pair
 from pytest_k8sha.models.tenants.subjects import about_persona
 
 if TYPE_CHECKING:

@@ -25,7 +25,8 @@ from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
 from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME, SERVICE_NAME
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.verdicts.denial import ADMISSION, RBAC, attribute
-from pytest_k8sha.models.rbac.access import Pair, review_access
+from pytest_k8sha.models.rbac.access import review_access
+from pytest_k8sha.models.rbac.access_types import Pair
 from pytest_k8sha.models.tenants.subjects import about_persona
 
 if TYPE_CHECKING:

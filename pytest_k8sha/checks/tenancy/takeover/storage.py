@@ -21,7 +21,8 @@ from pytest_k8sha.core.kubernetes.objects import annotations_of, is_being_delete
 from pytest_k8sha.core.kubernetes.quantity import parse
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.verdicts.denial import POLICY, WEBHOOK, attribute
-from pytest_k8sha.models.rbac.access import Pair, pairs_of_tenants
+from pytest_k8sha.models.rbac.access import pairs_of_tenants
+from pytest_k8sha.models.rbac.access_types import Pair
 from pytest_k8sha.models.rbac.writers import each_namespace
 from pytest_k8sha.models.tenants.resource_usage.resource_limits import bounds
 from pytest_k8sha.models.tenants.subjects import about_namespace

@@ -8,12 +8,11 @@ import re
 import secrets
 from typing import Any
 
-from pytest_k8sha.core.safety.free_text import HARMLESS as HARMLESS
+from pytest_k8sha.core.safety.free_text import HARMLESS, PROGRAM, SENSITIVE
 from pytest_k8sha.core.safety.free_text import PLACEHOLDER as PLACEHOLDER
-from pytest_k8sha.core.safety.free_text import PROGRAM, origin_of
-from pytest_k8sha.core.safety.free_text import SENSITIVE as SENSITIVE
 from pytest_k8sha.core.safety.name_forms import is_name
 from pytest_k8sha.core.safety.redact import is_credential
+from pytest_k8sha.core.safety.urls import origin_of
 
 _KEY = secrets.token_bytes(32)
 """Never stored, so a placeholder cannot be used to test guesses."""

@@ -14,7 +14,7 @@ from pytest_k8sha.experiments.probes.interval import Interval
 from pytest_k8sha.experiments.probes.sample import RequestOutcome
 
 if TYPE_CHECKING:
-    from pytest_k8sha.experiments.failover.scenarios.scenarios import Trial
+    from pytest_k8sha.experiments.failover.scenarios.trial import Trial
 
 
 def parts(trial: Trial) -> Rta:

@@ -22,8 +22,7 @@ from pytest_k8sha.experiments.failover.scenarios.cluster_faults import (
 from pytest_k8sha.experiments.failover.scenarios.mechanism_watch import Watch
 from pytest_k8sha.experiments.failover.scenarios.read_traffic import NAME_THE_MEMBER
 from pytest_k8sha.experiments.failover.scenarios.traffic import MIN_RESPONSES, Traffic
-from pytest_k8sha.experiments.failover.scenarios.trial import Trial as Trial
-from pytest_k8sha.experiments.failover.scenarios.trial import return_time
+from pytest_k8sha.experiments.failover.scenarios.trial import Trial, return_time
 from pytest_k8sha.experiments.probes import summary as probes_summary
 from pytest_k8sha.experiments.probes.outage import Fault, span
 

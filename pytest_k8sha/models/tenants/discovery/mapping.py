@@ -9,8 +9,9 @@ from typing import Any
 
 from pydantic import BaseModel, ConfigDict, Field, field_validator
 
+from pytest_k8sha.clusters.expectations import Expectations
 from pytest_k8sha.clusters.kube import kubeconfig
-from pytest_k8sha.clusters.spec import NAME, Expectations, PersonaSpec, TenantSpec
+from pytest_k8sha.clusters.spec import NAME, PersonaSpec, TenantSpec
 from pytest_k8sha.core.errors import FileProblem, FileProblems, UsageError
 from pytest_k8sha.core.kubernetes.names import is_dns_label
 from pytest_k8sha.core.yaml_io.documents import parse_file, single_mapping

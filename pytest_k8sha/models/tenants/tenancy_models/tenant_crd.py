@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from pydantic import BaseModel, ConfigDict, Field
 
-from pytest_k8sha.clusters.spec import Expectations, TenantSpec
+from pytest_k8sha.clusters.expectations import Expectations
 from pytest_k8sha.core.errors import (
     ApiError,
     EnvironmentFailure,
@@ -36,6 +36,7 @@ if TYPE_CHECKING:
 
     from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.kube.resources import Resource
+    from pytest_k8sha.clusters.spec import TenantSpec
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.models.tenants.tenant import Tenant
 

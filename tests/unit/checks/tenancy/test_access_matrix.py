@@ -19,7 +19,8 @@ from pytest_k8sha.clusters.kube.discovery import Kind
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
-from pytest_k8sha.models.rbac.access import Pair, review_access
+from pytest_k8sha.models.rbac.access import review_access
+from pytest_k8sha.models.rbac.access_types import Pair
 from pytest_k8sha.models.rbac.grants import Explanation
 from pytest_k8sha.models.tenants import impersonation
 from pytest_k8sha.models.tenants.tenant import Persona, Tenant, authorize

@@ -8,7 +8,7 @@ from pytest_k8sha.checks.tenancy.forbidden_requests import cluster_list, forbid_
 from pytest_k8sha.checks.tenancy.rbac import access_matrix
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
-from pytest_k8sha.models.rbac.access import Pair
+from pytest_k8sha.models.rbac.access_types import Pair
 from pytest_k8sha.models.tenants.tenant import Persona
 from tests.unit.checks.tenancy.fake_authorizer import Grant, deny_real_requests, server
 

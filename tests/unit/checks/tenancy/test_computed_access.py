@@ -14,7 +14,8 @@ from pytest_k8sha.clusters.kube.listing.list_cache import Snapshot
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
-from pytest_k8sha.models.rbac.access import Pair, review_access
+from pytest_k8sha.models.rbac.access import review_access
+from pytest_k8sha.models.rbac.access_types import Pair
 from pytest_k8sha.models.rbac.authorizers import REVIEWS, RULES
 from pytest_k8sha.models.tenants.tenant import Persona
 from tests.unit.checks.tenancy.fake_authorizer import EVERYWHERE, Grant, Server, policy_rule

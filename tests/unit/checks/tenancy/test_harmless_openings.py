@@ -11,8 +11,8 @@ from pytest_k8sha.checks.tenancy.fixes.network import isolate
 from pytest_k8sha.checks.tenancy.network_isolation import written_connections
 from pytest_k8sha.checks.tenancy.provisioning import lifecycle
 from pytest_k8sha.clusters.dependencies.declared import map_of
+from pytest_k8sha.clusters.expectations import Expectations
 from pytest_k8sha.clusters.kube.discovery import Kind
-from pytest_k8sha.clusters.spec import Expectations
 from pytest_k8sha.core.verdicts.judge import Judge
 from tests.unit.addon_clusters import network_policy, resource
 from tests.unit.dependency_sample import deployment, ingress, service

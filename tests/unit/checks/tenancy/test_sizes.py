@@ -14,7 +14,8 @@ from hypothesis import strategies as st
 
 from pytest_k8sha.checks.tenancy.admission import pod_violations
 from pytest_k8sha.checks.tenancy.fair_share import limits, quota
-from pytest_k8sha.clusters.spec import Expectations, TenantSpec
+from pytest_k8sha.clusters.expectations import Expectations
+from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core.errors import ApiError, UsageError
 from pytest_k8sha.core.kubernetes import quota_scopes
 from pytest_k8sha.core.kubernetes.quantity import format_quantity, parse

@@ -11,7 +11,7 @@ from pytest_k8sha.models.network.rules import Rules
 from pytest_k8sha.models.network.tenant_connections import TenantConnections
 from pytest_k8sha.models.network.unevaluated import Unevaluated
 from pytest_k8sha.models.rbac import grants, rbac_public
-from pytest_k8sha.models.rbac.access import Pair
+from pytest_k8sha.models.rbac.access_types import Pair
 from pytest_k8sha.models.tenants.discovery import namespace_owners
 from tests.unit.models.network.test_reachability import reachability_of
 

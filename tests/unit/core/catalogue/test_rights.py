@@ -23,7 +23,8 @@ from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.safety.guard import CONNECTING, Target
 from pytest_k8sha.core.text import plural_of
 from pytest_k8sha.models.diagnosis.failure_state import object_summary
-from pytest_k8sha.models.rbac.access import HARMLESS, Pair, Rule
+from pytest_k8sha.models.rbac.access import Rule
+from pytest_k8sha.models.rbac.access_types import HARMLESS, Pair
 from pytest_k8sha.models.tenants import template
 from pytest_k8sha.models.tenants.discovery import mapping
 from pytest_k8sha.systems.longhorn.checks import LONGHORN

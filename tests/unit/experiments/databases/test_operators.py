@@ -15,7 +15,7 @@ from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.drills.clients import LeaderStore
+from pytest_k8sha.drills.database_ledger import LeaderStore
 from pytest_k8sha.experiments.databases import operators
 from pytest_k8sha.experiments.databases.concurrent_writes import ConcurrentWrites
 from pytest_k8sha.experiments.databases.database import SplitBrain

@@ -18,8 +18,9 @@ from pytest_k8sha.experiments.failover.http_server import Response, Server
 from pytest_k8sha.experiments.failover.plan import Objectives
 from pytest_k8sha.experiments.failover.scenarios.environment import Failback
 from pytest_k8sha.experiments.failover.scenarios.mechanism_watch import Look, Watch
-from pytest_k8sha.experiments.failover.scenarios.scenarios import SECOND_FAULT_RATIO, Trial
+from pytest_k8sha.experiments.failover.scenarios.scenarios import SECOND_FAULT_RATIO
 from pytest_k8sha.experiments.failover.scenarios.traffic import Store, Writes
+from pytest_k8sha.experiments.failover.scenarios.trial import Trial
 from pytest_k8sha.experiments.probes.outage import Fault, Outage
 from pytest_k8sha.experiments.probes.sample import RequestOutcome, Sample
 from pytest_k8sha.experiments.writes.data_loss.ledger import Ledger

@@ -12,9 +12,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from pytest_k8sha.checks.tenancy.network_isolation.survey import Rules
 from pytest_k8sha.checks.tenancy.network_isolation.written_connections import judge_connections
-from pytest_k8sha.clusters.spec import Visitor
+from pytest_k8sha.clusters.expectations import Visitor
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.models.network import admin, tenant_connections, witness
@@ -26,6 +25,7 @@ from pytest_k8sha.models.network.openings import TenantPods, Workload
 from pytest_k8sha.models.network.policy import Policy, of
 from pytest_k8sha.models.network.port_ranges import LAST, PortRange, in_words, ranges
 from pytest_k8sha.models.network.reachability import Reachability
+from pytest_k8sha.models.network.rules import Rules
 from pytest_k8sha.models.network.tenant_connections import TenantConnections
 from pytest_k8sha.models.network.unevaluated import Unevaluated
 from tests import detection

@@ -9,7 +9,7 @@ import pytest
 
 from pytest_k8sha.checks.tenancy.network_isolation import network
 from pytest_k8sha.checks.tenancy.network_isolation.connectivity_table import Table
-from pytest_k8sha.checks.tenancy.network_isolation.survey import Rules, Survey
+from pytest_k8sha.checks.tenancy.network_isolation.survey import Survey
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core.model import Verdict
@@ -17,6 +17,7 @@ from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.models.network import policy
 from pytest_k8sha.models.network.endpoints import Namespace, Pod
+from pytest_k8sha.models.network.rules import Rules
 from pytest_k8sha.models.tenants.tenant import Tenant
 from tests.unit.network_worlds import NODE1, NODE2
 from tests.unit.network_worlds import policy as written

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from hypothesis import given
 
-from pytest_k8sha.clusters.spec import Visitor
+from pytest_k8sha.clusters.expectations import Visitor
 from pytest_k8sha.models.network.admin import AdminPolicy
 from pytest_k8sha.models.network.endpoints import OUTSIDE, Address, Pod
 from pytest_k8sha.models.network.evaluate import Evaluator

@@ -10,7 +10,6 @@ import pytest
 from pytest_k8sha.checks.tenancy.network_isolation import timing
 from pytest_k8sha.checks.tenancy.network_isolation.connectivity_table import Table
 from pytest_k8sha.checks.tenancy.network_isolation.convergence import Enforced
-from pytest_k8sha.checks.tenancy.network_isolation.survey import Rules
 from pytest_k8sha.checks.tenancy.network_isolation.timing import PolicyTiming, decisive_connection
 from pytest_k8sha.models.network.connectivity_matrix import (
     ConnectionOutcome,
@@ -19,6 +18,7 @@ from pytest_k8sha.models.network.connectivity_matrix import (
     ProbeResult,
     cells,
 )
+from pytest_k8sha.models.network.rules import Rules
 from tests.unit.network_worlds import CACHE, DENY, NODE1, NODE2, OTHER, WEB, policy
 
 NODES = [NODE1, NODE2]

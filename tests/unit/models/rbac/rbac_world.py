@@ -11,7 +11,7 @@ from pytest_k8sha.checks.tenancy.rbac import access_matrix, bound_subjects, publ
 from pytest_k8sha.clusters.kube.discovery import Kind
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.verdicts.judge import Judge
-from pytest_k8sha.models.rbac.access import Pair
+from pytest_k8sha.models.rbac.access_types import Pair
 from pytest_k8sha.models.rbac.authorizers import RULES
 from pytest_k8sha.models.tenants.tenant import Persona, Tenant
 from tests.unit.checks.tenancy.test_public_bindings import DISCOVERY, USERS, binding, rbac

@@ -10,7 +10,9 @@ from hypothesis import strategies as st
 
 from pytest_k8sha.checks.tenancy.rbac.permission_findings import listing
 from pytest_k8sha.clusters.kube.discovery import Kind
-from pytest_k8sha.models.rbac.access import VERBS, Pair, Rule, Scan, plan, served_pairs
+from pytest_k8sha.models.rbac.access import VERBS, Rule, plan, served_pairs
+from pytest_k8sha.models.rbac.access_scan import Scan
+from pytest_k8sha.models.rbac.access_types import Pair
 
 RESOURCES = ("pods", "secrets", "deployments")
 SUBRESOURCES = ("", "exec", "status")

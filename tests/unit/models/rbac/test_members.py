@@ -14,7 +14,7 @@ from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.models.rbac import grants
-from pytest_k8sha.models.rbac.access import Pair
+from pytest_k8sha.models.rbac.access_types import Pair
 from pytest_k8sha.models.tenants.tenant import Persona, Tenant
 from tests.unit.uncached import uncached
 
