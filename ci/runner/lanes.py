@@ -188,7 +188,8 @@ def load(file: Path = ROOT / "ci" / "lanes.toml") -> dict[str, Lane]:
     lanes = []
     for name, table in tables.items():
         first_tests = table.get("tests", [""])[0]
-        inherited = next((defaults[top] for top in defaults if first_tests.startswith(top)), {})
+        top = next((top for top in defaults if first_tests.startswith(top)), "")
+        inherited = defaults.get(top, {})
         lanes.append(Lane(name=name, **(inherited | table)))
 
     return {lane.name: replace(lane, ignore=_folders_of_others(lane, lanes)) for lane in lanes}

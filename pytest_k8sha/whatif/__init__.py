@@ -13,4 +13,8 @@ A *scenario* loses or drains some nodes. `sweep` runs the scenarios one after th
 `rehearsals` lets the scenarios and the patches of a run share one control plane, which `resettable_copy` resets.
 `change` applies manifests and patches to a copy, and `upgrade` finds what a newer version of Kubernetes would break.
 `standby` rehearses the loss of a whole cluster, on a copy of its standby.
+
+In a read-only run, `plugin.copy_lifecycle` starts the copy in a thread while the other checks run, and
+`plugin.patch_rehearsal` then tries the patch of each problem on it. A process runs one copy at a time, and under xdist
+the controller rehearses the patches. So with several clusters, the patches can need a second control plane.
 """

@@ -10,12 +10,12 @@ from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.kubernetes.objects import name_of, namespace_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.plugin.session import Session
 
 
-def finalize(session: Session, cluster: Cluster, read: Callable[[], list[Object]]) -> None:
+def finalize(session: Session, cluster: ConnectedCluster, read: Callable[[], list[Object]]) -> None:
     """Deletes those of the objects that have an operator's finalizer, and waits for it. Never fails the test."""
     if session.dead(cluster.name):
         return

@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     import pytest
 
     from pytest_k8sha.api.running_test import RunningTest
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.experiments.probes.availability import Probe
     from pytest_k8sha.experiments.probes.target import Target
@@ -32,7 +33,9 @@ if TYPE_CHECKING:
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 
 
-def fresh_namespace(session: Session, cluster: Cluster, item: Any, name: str = "") -> Iterator[str]:
+def fresh_namespace(
+    session: Session, cluster: ConnectedCluster, item: Any, name: str = ""
+) -> Iterator[str]:
     """Yields a namespace for one test. Raises `NotEvaluated` if the impact ceiling does not allow one."""
     if cluster.ceiling < Impact.EXERCISE:
         problem = f"needs a namespace of its own, but the impact ceiling of {cluster.name} is {cluster.ceiling}"

@@ -13,7 +13,7 @@ from pytest_k8sha.models.tenants.applied_changes import AppliedChange
 from pytest_k8sha.plugin.item_state import case_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.kube.resources import Resource
     from pytest_k8sha.plugin.session import Session
 
@@ -37,7 +37,9 @@ class TenantCleanup:
         self._is_active = False  # pytest takes no more finalizers
         yield
 
-    def before_apply(self, cluster: Cluster, resource: Resource, name: str, namespace: str) -> None:
+    def before_apply(
+        self, cluster: ConnectedCluster, resource: Resource, name: str, namespace: str
+    ) -> None:
         affected = name if resource.kind.qualified == "namespaces" else namespace
         if not self._is_active or (cluster.name, affected) not in self._session.tenant_namespaces:
             return
@@ -48,7 +50,7 @@ class TenantCleanup:
             change = AppliedChange(cluster, resource, name, namespace)
             request.addfinalizer(partial(self._undo, cluster, change))
 
-    def _undo(self, cluster: Cluster, change: AppliedChange) -> None:
+    def _undo(self, cluster: ConnectedCluster, change: AppliedChange) -> None:
         try:
             change.undo()
         except K8shaError as error:

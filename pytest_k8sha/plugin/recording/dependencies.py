@@ -12,18 +12,21 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import nonce
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.dependencies.edges import Edge
     from pytest_k8sha.plugin.session import Session
 
 
-def declared_edges_of(cluster: Cluster, namespaces: Collection[str] = ()) -> list[Edge]:
+def declared_edges_of(cluster: ConnectedCluster, namespaces: Collection[str] = ()) -> list[Edge]:
     """Returns the declared calls of the workloads and routes in ``namespaces``, or in all."""
     return list(declared.declared_map(cluster.snapshot, namespaces).edges)
 
 
 def record_edges(
-    session: Session, cluster: Cluster, edges: Iterable[Edge], namespaces: Collection[str] = ()
+    session: Session,
+    cluster: ConnectedCluster,
+    edges: Iterable[Edge],
+    namespaces: Collection[str] = (),
 ) -> None:
     """Adds edges of any source to the cluster's map in the record. Call it while their Services exist: it looks up the
     workloads behind them. An edge that is added again with a ``need`` replaces the earlier one.
@@ -44,7 +47,7 @@ def record_edges(
 
 
 def save_map(
-    session: Session, cluster: Cluster, dependencies: DependencyMap, *, is_whole: bool
+    session: Session, cluster: ConnectedCluster, dependencies: DependencyMap, *, is_whole: bool
 ) -> None:
     line = {"cluster": cluster.name, "whole": is_whole, **dependencies.as_dict()}
     session.save(f"dependencies-{clock.wall():%Y%m%d%H%M%S%f}-{nonce('map')}.json", line)

@@ -58,7 +58,7 @@ print(json.dumps({
 
 
 def test_the_manuals_example_needs_only_its_file_and_its_line_in_the_suites(tmp_path):
-    manual = (ROOT / "docs/architecture.md").read_text().partition("## Adding a check")[2]
+    manual = (ROOT / "docs/writing-checks.md").read_text().partition("## Adding a bundled check")[2]
     source = manual.partition("```python\n")[2].partition("```")[0]
     (tmp_path / "project/rules").mkdir(parents=True)
     source = source.replace("controllerrevisions.apps", "widgets.example.com")
