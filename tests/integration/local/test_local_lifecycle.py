@@ -116,7 +116,7 @@ def test_a_cluster_ends_with_its_folder(tmp_path: Path) -> None:
 @pytest.fixture
 def owner(tmp_path: Path) -> Iterator[processes.Program]:
     """Another process that makes a cluster and owns it."""
-    root = Path(provider_module.__file__).parents[3]
+    root = Path(provider_module.__file__).parents[4]
     env = {**os.environ, "PYTHONPATH": str(root)}
     program = processes.start(owner_script(tmp_path, "owned"), log=tmp_path / "owner.log", env=env)
     yield program
@@ -153,7 +153,7 @@ def test_the_owner_is_killed_during_the_start(tmp_path: Path, owner: processes.P
 
 def test_a_kept_cluster_outlives_its_maker(tmp_path: Path) -> None:
     """A cluster without an owner stays when the process that made it ends, but not when it is killed half-way."""
-    root = Path(provider_module.__file__).parents[3]
+    root = Path(provider_module.__file__).parents[4]
     env = {**os.environ, "PYTHONPATH": str(root)}
     maker = processes.start(
         owner_script(tmp_path, "kept", kept=True), log=tmp_path / "owner.log", env=env
@@ -175,7 +175,7 @@ def test_a_kept_cluster_outlives_its_maker(tmp_path: Path) -> None:
 
 def test_a_kept_cluster_whose_maker_is_killed_half_way(tmp_path: Path) -> None:
     """Nobody could know of it, so it ends; and what is left can be deleted knowing the folder alone."""
-    root = Path(provider_module.__file__).parents[3]
+    root = Path(provider_module.__file__).parents[4]
     env = {**os.environ, "PYTHONPATH": str(root)}
     maker = processes.start(
         owner_script(tmp_path, "kept", kept=True), log=tmp_path / "owner.log", env=env

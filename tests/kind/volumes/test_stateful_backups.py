@@ -59,7 +59,7 @@ DRIVER = """
 import json, sys
 from pathlib import Path
 from pytest_k8sha.experiments.backups.plan import ApplicationPlan
-from pytest_k8sha.checks.restore import dumps
+from pytest_k8sha.checks.restore.databases import dumps
 from tests.kind import kind_clusters
 
 with kind_clusters.fleet(Path(sys.argv[1]), sys.argv[2]) as fleet:

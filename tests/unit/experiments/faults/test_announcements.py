@@ -36,8 +36,9 @@ def calls(monkeypatch: pytest.MonkeyPatch) -> Any:
 @pytest.fixture
 def chaos() -> Chaos:
     cluster = MagicMock(ceiling=Impact.DISRUPT)
-    cluster.running_test.ready_namespaces.return_value = ["test-1"]
-    return Chaos(cluster, Wanted((), None, None), Judge(), {}, compare=False)
+    test = MagicMock()
+    test.ready_namespaces.return_value = ["test-1"]
+    return Chaos(cluster, Wanted((), None, None), Judge(), {}, compare=False, _test=test)
 
 
 def test_measurements_finish_before_the_fault_is_undone(chaos: Chaos, calls: Any) -> None:
