@@ -35,6 +35,7 @@ from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.quantity import parse
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 from pytest_k8sha.core.kubernetes.versions import minor_of
+from pytest_k8sha.models.fleet.table import VERBS
 from pytest_k8sha.models.nodes import node_lifecycle
 from pytest_k8sha.models.rbac.access import Rule
 from pytest_k8sha.models.rbac.access_types import Pair
@@ -60,8 +61,6 @@ NAMESPACED = (
 )
 CLUSTER_WIDE = (("", "namespaces"), ("", "nodes"))
 """The resources of the permission table, as (group, resource)."""
-VERBS = ("get", "list", "create", "update", "delete")
-"""The verbs that are checked for each resource; the table shows ``all`` if each is allowed."""
 
 IDENTITY, HEALTH, NODES = "identity", "health", "nodes and resources"
 """Parts of a status, as named in `ClusterStatus.unread`."""

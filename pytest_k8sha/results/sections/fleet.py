@@ -7,8 +7,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.models.fleet.cluster_status import VERBS
-from pytest_k8sha.models.fleet.table import COLUMNS, FRAME, NAME, RIGHTS, ClusterHealth
+from pytest_k8sha.models.fleet.table import COLUMNS, FRAME, NAME, RIGHTS, VERBS, ClusterHealth
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.model import Result
