@@ -17,9 +17,9 @@ from typing import Any
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.safety.hash_chain import Record, read, verify
-from pytest_k8sha.results.html import render
+from pytest_k8sha.results.html.rendering import write
+from pytest_k8sha.results.html.run_page import render
 from pytest_k8sha.results.merge import merge
-from pytest_k8sha.results.rendering import write
 
 SEVERITIES = ("critical", "high", "medium", "low")
 

@@ -21,8 +21,9 @@ from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.network import http_request
 from pytest_k8sha.drills import controls
 from pytest_k8sha.drills import report as drill_report
-from pytest_k8sha.results import copies, html, labels, rendering
+from pytest_k8sha.results import copies, labels
 from pytest_k8sha.results.formats import pdf
+from pytest_k8sha.results.html import rendering, run_page
 
 if TYPE_CHECKING:
     from pytest_k8sha.audits.signing import SigningKey
@@ -106,10 +107,14 @@ def make(
     notes = [
         f"{name} is not in the evidence pack: {reason}." for name, reason in inputs.omitted.items()
     ]
-    page = drill_report.render(drill, mapping=mapping, notes=notes) if drill else html.render(model)
+    page = (
+        drill_report.render(drill, mapping=mapping, notes=notes)
+        if drill
+        else run_page.render(model)
+    )
     files = {**inputs.records, **inputs.attachments, "report.html": page.encode()}
     if with_pdf:
-        files["report.pdf"] = pdf.render(page if drill else html.render_summary(model))
+        files["report.pdf"] = pdf.render(page if drill else run_page.render_summary(model))
 
     files |= oscal_files(model, drill, mapping, files)
 

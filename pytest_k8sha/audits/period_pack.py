@@ -18,8 +18,8 @@ from pytest_k8sha.drills import drill_changes
 from pytest_k8sha.drills.continuity import cluster_facts, history
 from pytest_k8sha.drills.continuity.pages import objective_text, unbroken_dates
 from pytest_k8sha.drills.report import DrillReport
-from pytest_k8sha.results import rendering
 from pytest_k8sha.results.formats import pdf
+from pytest_k8sha.results.html import rendering
 
 if TYPE_CHECKING:
     from pytest_k8sha.audits.irregularity import Irregularity

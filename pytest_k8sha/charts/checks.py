@@ -19,7 +19,7 @@ from pytest_k8sha.charts import (
 from pytest_k8sha.charts.steps import StepName
 from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.models.workloads.controls import REDUNDANCY
-from pytest_k8sha.results.overview import releases as tables
+from pytest_k8sha.results.terminal import releases as tables
 
 if TYPE_CHECKING:
     from pytest_k8sha.charts.history import History

@@ -87,7 +87,7 @@ def table(columns: Sequence[str], rows: Iterable[Sequence[object]]) -> None:
     """Prints a table. On a pipe the columns are wide enough that no text is truncated."""
     from shutil import get_terminal_size
 
-    from pytest_k8sha.results import screen
+    from pytest_k8sha.results.terminal import screen
 
     is_terminal = sys.stdout.isatty()
     heading, body = screen.table(columns, rows, get_terminal_size().columns if is_terminal else 200)

@@ -1,6 +1,6 @@
 """Lays out tables as aligned text and as Markdown.
 
-For a table that wraps to the width of a terminal, see `pytest_k8sha.results.screen.table`.
+For a table that wraps to the width of a terminal, see `pytest_k8sha.results.terminal.screen.table`.
 """
 
 from __future__ import annotations

@@ -18,7 +18,8 @@ from pytest_k8sha.core.safety.hash_chain import raw_lines
 from pytest_k8sha.core.text import plural
 from pytest_k8sha.drills import controls, drill_changes
 from pytest_k8sha.drills.continuity import cluster_facts, drill_record
-from pytest_k8sha.results import copies, rendering
+from pytest_k8sha.results import copies
+from pytest_k8sha.results.html import rendering
 from pytest_k8sha.results.merge import merge, recorded_result
 from pytest_k8sha.results.model import WORST_FIRST, severity_rank
 

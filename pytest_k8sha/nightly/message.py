@@ -24,12 +24,12 @@ from pytest_k8sha.results.findings import (
 from pytest_k8sha.results.labels import listed
 from pytest_k8sha.results.model import SEVERITIES
 from pytest_k8sha.results.not_checked.missing_rights import missing_right, open_question
-from pytest_k8sha.results.overview.affected import affected_names
-from pytest_k8sha.results.overview.entries import reference
 from pytest_k8sha.results.problems import Problem, TodoItem, problems, todo_list
+from pytest_k8sha.results.problems.affected import affected_names
 from pytest_k8sha.results.recovery.table import recovery_table
-from pytest_k8sha.results.screen import ScreenSection, cut, fit, listing
-from pytest_k8sha.results.terminal import Overview
+from pytest_k8sha.results.terminal.entries import reference
+from pytest_k8sha.results.terminal.overview import Overview
+from pytest_k8sha.results.terminal.screen import ScreenSection, cut, fit, listing
 from pytest_k8sha.results.tracking import hidden_findings
 
 if TYPE_CHECKING:

@@ -43,9 +43,9 @@ def make(
 
     Raises `UsageError` when a record cannot be read, `EnvironmentFailure` when the report cannot be written.
     """
-    from pytest_k8sha.results.html import render_parts
+    from pytest_k8sha.results.html.rendering import write
+    from pytest_k8sha.results.html.run_page import render_parts
     from pytest_k8sha.results.model import ReportModel
-    from pytest_k8sha.results.rendering import write
     from pytest_k8sha.results.shared_values import unchanged
     from pytest_k8sha.results.tracking.compare import compare
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.results.labels import listed
-from pytest_k8sha.results.overview import releases
+from pytest_k8sha.results.terminal import releases
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.model import ReportModel, Result

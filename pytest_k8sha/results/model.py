@@ -205,7 +205,7 @@ class Result:
         default_factory=dict
     )
     timelines: Annotated[tuple[_Mapping, ...], Else(())] = ()
-    """The probe summaries from the record (see `pytest_k8sha.results.sections.timeline`)."""
+    """The probe summaries from the record (see `pytest_k8sha.results.html.timeline`)."""
     history: tuple[Earlier, ...] = ()
     unfinished: Annotated[str | None, Else(None)] = None
     """Why a check ended before it had evaluated every subject. Empty if it finished, and None if the record does not

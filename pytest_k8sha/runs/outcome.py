@@ -143,7 +143,7 @@ class RunOutcome:
             yield from self._footer_lines(code, arguments, notes, listed)
             return
 
-        from pytest_k8sha.results.terminal import Overview
+        from pytest_k8sha.results.terminal.overview import Overview
 
         closing = self._closing(code, notes)
         overview = Overview(self.model, self.before, self.exceptions, arguments, closing)
@@ -162,7 +162,7 @@ class RunOutcome:
     def _footer_lines(
         self, code: int, arguments: str, notes: Sequence[str], listed: ReportModel
     ) -> Iterator[str]:
-        from pytest_k8sha.results.terminal import Overview
+        from pytest_k8sha.results.terminal.overview import Overview
 
         # The teardown came after the list, which otherwise says this.
         if len(self.model.teardowns) > len(listed.teardowns):
@@ -174,7 +174,7 @@ class RunOutcome:
         yield from overview.footer_lines()
 
     def _closing(self, code: int, notes: Sequence[str]) -> list[str]:
-        from pytest_k8sha.results.terminal import short_path
+        from pytest_k8sha.results.terminal.overview import short_path
 
         return [*self._exit_reasons(code), *notes, f"report: {short_path(self.page)}"]
 

@@ -31,8 +31,8 @@ for _name in (
     "pytest_k8sha.plugin.provision",
     "pytest_k8sha.plugin.recording.results",
     "pytest_k8sha.plugin.registration",
-    "pytest_k8sha.results.html",
-    "pytest_k8sha.results.terminal",
+    "pytest_k8sha.results.html.run_page",
+    "pytest_k8sha.results.terminal.overview",
 ):
     import_module(_name)
 

@@ -56,7 +56,7 @@ NOT_COMMANDS = {
         "shlex.join",
     ): "input for our shell parser, which is neither printed nor run",
     ("clusters/cleanup/recover.py", "k8sha recover held"): "a sentence",
-    ("results/html.py", "k8sha report · run"): "a title",
+    ("results/html/run_page.py", "k8sha report · run"): "a title",
     ("clusters/providers/kind/command.py", "kind create cluster {outcome}"): "a sentence",
     (
         "clusters/providers/kind/faults.py",

@@ -58,7 +58,7 @@ class _Output:
         return self._request.rehearse_patches and not waits
 
     def print_list(self) -> None:
-        from pytest_k8sha.results.terminal import Overview
+        from pytest_k8sha.results.terminal.overview import Overview
 
         outcome = self._run.outcome_of_checks()
         # A patch may yet be withheld, so nobody may copy its command from the screen.

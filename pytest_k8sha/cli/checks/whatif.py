@@ -212,7 +212,7 @@ def _cluster_option(path: Path, question: WhatIf) -> str:
 def _write_markdown(outcome: RunOutcome, path: Path) -> None:
     from pytest_k8sha.core import files
     from pytest_k8sha.results.formats.junit import code_block
-    from pytest_k8sha.results.terminal import Overview, arguments_for
+    from pytest_k8sha.results.terminal.overview import Overview, arguments_for
 
     overview = Overview(
         outcome.model, outcome.before, outcome.exceptions, arguments_for([outcome.record])

@@ -423,15 +423,15 @@ def _show(outcome: NightOutcome, out: Path, arguments: str, *, details: bool) ->
     After an error of the run, it prints everything, because the records in ``out`` may be missing.
     """
     from pytest_k8sha.nightly import message
-    from pytest_k8sha.results import terminal
+    from pytest_k8sha.results.terminal.overview import ROWS, Overview
 
     report = [] if outcome.errors else [f"report: {out / 'index.html'}"]
     if details or outcome.errors:
-        overview = terminal.Overview(outcome.model, None, outcome.exceptions, arguments, report)
+        overview = Overview(outcome.model, None, outcome.exceptions, arguments, report)
         lines = [*overview.details(with_entries=False), ""]
         lines += [message.title(outcome), *message.lines(outcome)]
     else:
-        lines = message.screen(outcome, arguments, report, terminal.ROWS - OTHER_ROWS - _INDEX_ROWS)
+        lines = message.screen(outcome, arguments, report, ROWS - OTHER_ROWS - _INDEX_ROWS)
 
     for line in lines:
         console.say(line)

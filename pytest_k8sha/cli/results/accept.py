@@ -241,7 +241,7 @@ def _open_counts(model: ReportModel) -> str:
 def _unacceptable_lines(left: Sequence[Unacceptable]) -> Iterator[str]:
     """Yields a line for each reason why something cannot be accepted, with its checks."""
     from pytest_k8sha.core.grouping import grouped
-    from pytest_k8sha.results.screen import cut
+    from pytest_k8sha.results.terminal.screen import cut
 
     by_reason = grouped(((item.cluster, item.reason, item.remedy), item.check) for item in left)
     for (cluster, reason, remedy), checks in by_reason.items():

@@ -16,9 +16,9 @@ from pytest_k8sha.core.catalogue.declaration import Catalogue
 from pytest_k8sha.core.registry import has_third_party_systems
 from pytest_k8sha.results import searches
 from pytest_k8sha.results.model import ReportModel
-from pytest_k8sha.results.overview import explanation
 from pytest_k8sha.results.problems import Problem, problem_lookup, problems
 from pytest_k8sha.results.problems.cause_table import cause_table
+from pytest_k8sha.results.terminal import explanation
 from pytest_k8sha.runs import inputs
 
 _FIELDS = ("title", "severity", "impact", "why", "remedy", "controls")

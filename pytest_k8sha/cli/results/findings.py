@@ -13,10 +13,10 @@ from pytest_k8sha.cli.results import recorded_run
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.text import plural
 from pytest_k8sha.results.not_checked import gaps
-from pytest_k8sha.results.overview import problem_list
 from pytest_k8sha.results.problems import problem_lookup, problems
 from pytest_k8sha.results.problems.filters import Filters, validate_prefixes
-from pytest_k8sha.results.terminal import Overview
+from pytest_k8sha.results.terminal import problem_list
+from pytest_k8sha.results.terminal.overview import Overview
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.model import ReportModel

@@ -95,7 +95,7 @@ def fix(
     from pytest_k8sha.core.text import plural
     from pytest_k8sha.results.fixes import fix_output, fix_plan, fix_sources
     from pytest_k8sha.results.problems import problem_lookup, problems
-    from pytest_k8sha.results.terminal import Overview
+    from pytest_k8sha.results.terminal.overview import Overview
 
     model, arguments = recorded_run.read(records, exceptions, team, namespace)
     clusters = options.split(cluster)

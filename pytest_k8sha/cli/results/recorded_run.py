@@ -86,7 +86,7 @@ def arguments(
     namespaces: Iterable[str] = (),
 ) -> str:
     """Returns the arguments that make another command see the same problems."""
-    from pytest_k8sha.results.terminal import arguments_for
+    from pytest_k8sha.results.terminal.overview import arguments_for
 
     values = {
         "--exceptions": str(exceptions or ""),

@@ -100,10 +100,13 @@ def report(
     from pytest_k8sha.cli.results import damaged_records
     from pytest_k8sha.drills import report as drill
     from pytest_k8sha.results import as_json as data
-    from pytest_k8sha.results import html, load, make, screen, shared_values, terminal
+    from pytest_k8sha.results import load, make, shared_values
     from pytest_k8sha.results.exceptions import apply
     from pytest_k8sha.results.formats import exports, pdf
+    from pytest_k8sha.results.html import run_page
     from pytest_k8sha.results.ownership import teams
+    from pytest_k8sha.results.terminal import screen
+    from pytest_k8sha.results.terminal.overview import Overview
     from pytest_k8sha.results.tracking.compare import compare
 
     current_files = recorded_run.record_files(records)
@@ -153,7 +156,7 @@ def report(
         printed = {}
         if with_pdf:
             comparison = compare(model, earlier_model) if earlier_model else None
-            summary_page = html.render_summary(model, comparison)
+            summary_page = run_page.render_summary(model, comparison)
             pdf_file = pdf.write(summary_page, page.with_name("report.pdf"))
             printed["pdf"] = str(pdf_file.resolve())
 
@@ -177,7 +180,7 @@ def report(
 
         closing = [f"report: {path}" for path in (page.resolve(), *printed.values())]
         arguments = recorded_run.arguments(records, exceptions, team, namespace)
-        overview = terminal.Overview(model, earlier_model, accepted, arguments, closing)
+        overview = Overview(model, earlier_model, accepted, arguments, closing)
         lines = overview.details() if details else overview.all_lines()
         for line in lines:
             console.say(line)
@@ -196,8 +199,8 @@ def _drill_report(
     from pytest_k8sha.cli.results import damaged_records
     from pytest_k8sha.drills import controls, drill_changes, terminal
     from pytest_k8sha.drills import report as drill
-    from pytest_k8sha.results import rendering
     from pytest_k8sha.results.formats import pdf
+    from pytest_k8sha.results.html import rendering
 
     earlier = drill.load(before)
     if before and earlier is None:

@@ -35,7 +35,7 @@ def _overview(folder: Path) -> list[str]:
     from pytest_k8sha.results.formats.junit import code_block
     from pytest_k8sha.results.recovery import text as recovery_text
     from pytest_k8sha.results.recovery.table import recovery_table
-    from pytest_k8sha.results.terminal import Overview, arguments_for
+    from pytest_k8sha.results.terminal.overview import Overview, arguments_for
 
     records = sorted(folder.glob("record*.jsonl"))
     if not records:

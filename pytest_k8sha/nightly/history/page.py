@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.nightly.history import text
-from pytest_k8sha.results import rendering
+from pytest_k8sha.results.html import rendering
 from pytest_k8sha.results.model import SEVERITIES
 
 if TYPE_CHECKING:

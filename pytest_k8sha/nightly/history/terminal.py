@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core.text import one_line, plural
 from pytest_k8sha.nightly.history import text
-from pytest_k8sha.results.screen import ScreenSection, cut, fit, listing
-from pytest_k8sha.results.terminal import ROWS
+from pytest_k8sha.results.terminal.overview import ROWS
+from pytest_k8sha.results.terminal.screen import ScreenSection, cut, fit, listing
 
 if TYPE_CHECKING:
     from pytest_k8sha.nightly.history.fault_table.commands import Command

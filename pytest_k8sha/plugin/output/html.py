@@ -18,7 +18,7 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.text import plural
 from pytest_k8sha.plugin.output import html_page
 from pytest_k8sha.plugin.output.pytest_reports import DIAGNOSTICS
-from pytest_k8sha.results import pytest_html as parts
+from pytest_k8sha.results.html import pytest_html as parts
 
 if TYPE_CHECKING:
     from pytest_k8sha.plugin.recording.results import Results

@@ -14,7 +14,7 @@ def objective_lines(result: Mapping[str, Any]) -> Iterator[tuple[Verdict, str]]:
     if not result.get("timelines"):
         return
 
-    from pytest_k8sha.results.sections.timeline import Timeline
+    from pytest_k8sha.results.html.timeline import Timeline
 
     name = result["nodeid"].partition("::")[2]
     if result["check"]:

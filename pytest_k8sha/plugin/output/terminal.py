@@ -111,7 +111,7 @@ class Terminal:
             and not results.problem
             and not tr.config.pluginmanager.is_blocked(TODO_LIST)
         ):
-            from pytest_k8sha.results.terminal import Overview, arguments_for
+            from pytest_k8sha.results.terminal.overview import Overview, arguments_for
 
             overview = Overview(
                 results.model, arguments=arguments_for([results.path]), closing=closing
@@ -140,7 +140,7 @@ class Terminal:
     def _table(self, tr: Any) -> None:
         """Shows the totals by cluster and suite, for a run without a record to take the problems from."""
         from pytest_k8sha.results.labels import left_behind
-        from pytest_k8sha.results.screen import cut
+        from pytest_k8sha.results.terminal.screen import cut
 
         for (cluster, suite), counts in self._rows().items():
             tr.write(f"{cluster or 'all clusters':<12} {suite:<14}")

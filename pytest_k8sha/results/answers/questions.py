@@ -20,12 +20,12 @@ from pytest_k8sha.results.answers.model import (
 from pytest_k8sha.results.answers.observations import RunObservations, undecided
 from pytest_k8sha.results.answers.skipped_checks import skipped_checks
 from pytest_k8sha.results.labels import listed
-from pytest_k8sha.results.overview import releases
 from pytest_k8sha.results.problems import Consequence, Problem, grouping
 from pytest_k8sha.results.problems.cause_table import FAILED_DRILL, FAILED_TEST
 from pytest_k8sha.results.recovery.table import recovery_table
 from pytest_k8sha.results.rehearsals.answer import is_whole_run
 from pytest_k8sha.results.shared_values import shared
+from pytest_k8sha.results.terminal import releases
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.model import ReportModel, Result

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.results.overview.priorities import ESSENTIAL, EXPLANATION
-from pytest_k8sha.results.screen import ScreenSection, cut, wrap
+from pytest_k8sha.results.terminal.priorities import ESSENTIAL, EXPLANATION
+from pytest_k8sha.results.terminal.screen import ScreenSection, cut, wrap
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.answers.model import RunAnswer, RunAnswers, RunQuestion

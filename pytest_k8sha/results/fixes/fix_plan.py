@@ -14,7 +14,7 @@ from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.text import one_line, printable
 from pytest_k8sha.results import copies
 from pytest_k8sha.results.fixes import fix_text
-from pytest_k8sha.results.screen import wrap
+from pytest_k8sha.results.terminal.screen import wrap
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.fix import Change, Fix

@@ -102,7 +102,7 @@ def _comparison(model: ReportModel, earlier: ReportModel | None) -> dict[str, An
 
 
 def _availability(model: ReportModel) -> dict[str, Any] | None:
-    from pytest_k8sha.results.sections.availability import section
+    from pytest_k8sha.results.html.availability import section
 
     availability = section(model.results)
     if not availability:

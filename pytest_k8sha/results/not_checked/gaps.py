@@ -12,8 +12,8 @@ from pytest_k8sha.core.text import plural
 from pytest_k8sha.core.verdicts.judge import described
 from pytest_k8sha.results.not_checked import missing_rights, prerequisites
 from pytest_k8sha.results.not_checked.reasons import by_reason
-from pytest_k8sha.results.screen import cut, wrap
 from pytest_k8sha.results.shared_values import shared
+from pytest_k8sha.results.terminal.screen import cut, wrap
 from pytest_k8sha.results.threshold import is_open
 
 if TYPE_CHECKING:

@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.text import plural
-from pytest_k8sha.results.overview.priorities import ESSENTIAL, EXTRA
 from pytest_k8sha.results.recovery.text import wrapped
-from pytest_k8sha.results.screen import ScreenSection
+from pytest_k8sha.results.terminal.priorities import ESSENTIAL, EXTRA
+from pytest_k8sha.results.terminal.screen import ScreenSection
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.recovery.standby import StandbyView, StandbyWorkload

@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.tables import aligned_table, markdown_table
 from pytest_k8sha.core.text import one_line, plural, shorten
-from pytest_k8sha.results.overview.priorities import ENTRY, ESSENTIAL, EXPLANATION, EXTRA
 from pytest_k8sha.results.recovery.entry import (
     LOST_WITH_CLUSTER,
     UNKNOWN,
@@ -17,8 +16,9 @@ from pytest_k8sha.results.recovery.entry import (
     DataState,
     format_age,
 )
-from pytest_k8sha.results.screen import COLUMNS as SCREEN_WIDTH
-from pytest_k8sha.results.screen import ScreenSection
+from pytest_k8sha.results.terminal.priorities import ENTRY, ESSENTIAL, EXPLANATION, EXTRA
+from pytest_k8sha.results.terminal.screen import COLUMNS as SCREEN_WIDTH
+from pytest_k8sha.results.terminal.screen import ScreenSection
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.recovery.table import RecoveryTable

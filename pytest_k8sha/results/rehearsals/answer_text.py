@@ -14,7 +14,7 @@ from pytest_k8sha.results.labels import listed
 from pytest_k8sha.results.rehearsals.answer import Sentence, answers, loses_cluster
 from pytest_k8sha.results.rehearsals.check_ids import STANDBY_REHEARSAL
 from pytest_k8sha.results.rehearsals.heat_map import VERDICT_STATES, Column, Grid, HeatMap
-from pytest_k8sha.results.screen import COLUMNS, ScreenSection, wrap
+from pytest_k8sha.results.terminal.screen import COLUMNS, ScreenSection, wrap
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.model import ReportModel

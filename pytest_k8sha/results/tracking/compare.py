@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.results.findings import Offender, foreign_clusters, index, offenders
+from pytest_k8sha.results.html.timeline import Timeline, called, measured
 from pytest_k8sha.results.model import ReportModel, Result, severity_rank, together
 from pytest_k8sha.results.ownership.teams import comparable
-from pytest_k8sha.results.sections.timeline import Timeline, called, measured
 from pytest_k8sha.results.tracking.evaluation import Evaluation, by_key
 from pytest_k8sha.results.tracking.tracker import (
     Changes,

@@ -17,7 +17,7 @@ from pytest_k8sha.core.model import Verdict, nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.results.findings import offenders
 from pytest_k8sha.results.model import ReportModel
-from pytest_k8sha.results.screen import rows
+from pytest_k8sha.results.terminal.screen import rows
 from pytest_k8sha.results.threshold import is_open
 from tests.integration.helpers.audit_log import READS, is_review
 from tests.integration.helpers.commands import Home

@@ -13,8 +13,8 @@ import yaml
 
 from pytest_k8sha import RootCause
 from pytest_k8sha import results as reports
-from pytest_k8sha.results import html, rendering
 from pytest_k8sha.results.formats import pdf
+from pytest_k8sha.results.html import rendering, run_page
 from pytest_k8sha.results.ownership import teams
 from pytest_k8sha.results.problems import Problem, problems, todo_list
 from tests.integration.helpers.browser import (
@@ -98,7 +98,7 @@ def test_lost_clusters_damage_and_filters_are_on_the_first_screen(
     )
     record.write_bytes(record.read_bytes().replace(b"400 days", b"401 days", 1))
     model = teams.select(reports.load([record]), teams=["data"])
-    page = visit(rendering.write(html.render(model), tmp_path), size=PHONE)
+    page = visit(rendering.write(run_page.render(model), tmp_path), size=PHONE)
     for text in ("Filtered to team data", "The record was changed", "west could not be checked"):
         assert on_first_screen(page, f".banner:has-text('{text}')"), text
 
@@ -224,7 +224,7 @@ def model_with_root_cause(folder):
 
 
 def test_the_affected_workloads_are_below_the_title_of_their_root_cause(visit, tmp_path):
-    page = visit(rendering.write(html.render(model_with_root_cause(tmp_path)), tmp_path))
+    page = visit(rendering.write(run_page.render(model_with_root_cause(tmp_path)), tmp_path))
 
     entry = page.locator(".entry:has(.e-affected)")
     assert entry.count() == 1
@@ -239,7 +239,7 @@ def test_the_filter_of_a_team_shows_the_root_cause_that_affects_it(
 ) -> None:
     model = model_with_root_cause(tmp_path)
     (combined,) = (problem for problem in problems(model) if problem.parts)
-    page = visit(rendering.write(html.render(model), tmp_path))
+    page = visit(rendering.write(run_page.render(model), tmp_path))
 
     page.select_option("select[name=team]", "data")
 
@@ -253,7 +253,7 @@ def test_hostile_text_stays_text(
     """A problem reads the same whether it is HTML or the script builds it from JSON."""
     texts = []
     for budget in (1_000_000, 0):
-        monkeypatch.setattr("pytest_k8sha.results.sections.todo_view.HTML_BUDGET", budget)
+        monkeypatch.setattr("pytest_k8sha.results.html.todo_view.HTML_BUDGET", budget)
         report = problem_sample.page(tmp_path / str(budget), suffix=HOSTILE)
         problem = problem_of(report, "app-00000")
         assert (f'id="problem-{problem.id}"' in report.read_text()) == bool(budget)

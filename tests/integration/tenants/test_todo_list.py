@@ -17,7 +17,7 @@ from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.results.findings import offenders
 from pytest_k8sha.results.problems import problems, todo_list
-from pytest_k8sha.results.terminal import ENTRIES
+from pytest_k8sha.results.terminal.overview import ENTRIES
 from tests import rewording
 from tests.integration.helpers.commands import Home
 from tests.integration.helpers.local_clusters import Made, make, provider_in

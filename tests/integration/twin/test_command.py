@@ -12,8 +12,8 @@ import pytest
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.kubernetes.well_known_labels import ZONE
 from pytest_k8sha.core.model import Impact
-from pytest_k8sha.results.screen import rows
-from pytest_k8sha.results.terminal import ROWS
+from pytest_k8sha.results.terminal.overview import ROWS
+from pytest_k8sha.results.terminal.screen import rows
 from tests.integration.helpers.commands import Home
 from tests.integration.helpers.whatif_source import PROD, ZONES, Source, deployment
 

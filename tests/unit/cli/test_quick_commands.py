@@ -19,7 +19,7 @@ from pytest_k8sha.cli.app import app
 from pytest_k8sha.core.catalogue import index_file
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.lint import reference
-from pytest_k8sha.results import screen
+from pytest_k8sha.results.terminal import screen
 from tests import example_system
 
 RECORD = str(next((Path(__file__).parents[1] / "compat" / "stored").rglob("record.jsonl")))
@@ -70,8 +70,9 @@ def test_a_command_imports_no_check_and_no_large_library(arguments: list[str]) -
 
 def test_the_page_and_the_summary_need_no_client_and_no_pydantic() -> None:
     program = (
-        "import sys, pathlib; from pytest_k8sha.results import load, html, terminal; "
-        "model = load([pathlib.Path(sys.argv[1])]); html.render(model); terminal.Overview(model).lines(); "
+        "import sys, pathlib; from pytest_k8sha.results import load; "
+        "from pytest_k8sha.results.html import run_page; from pytest_k8sha.results.terminal import overview; "
+        "model = load([pathlib.Path(sys.argv[1])]); run_page.render(model); overview.Overview(model).lines(); "
         "print(*sys.modules)"
     )
     assert not imported(program, RECORD) & {*LARGE}

@@ -61,7 +61,7 @@ def test_a_run_writes_its_report_once_and_imports_nothing_unused(tmp_path):
         for line in done.stderr.splitlines()
         if line.startswith("import time")
     ]
-    assert imported.count("pytest_k8sha.results.html") == 1
+    assert imported.count("pytest_k8sha.results.html.run_page") == 1
     unused = (
         "models.tenants.tenancy_models.existing",
         "models.tenants.resource_usage.prices",

@@ -12,8 +12,9 @@ from pytest_k8sha.core.fix import Change, Fix
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety.redact import Redactor
 from pytest_k8sha.core.text import one_line
-from pytest_k8sha.results import labels, screen
+from pytest_k8sha.results import labels
 from pytest_k8sha.results.fixes import fix_text
+from pytest_k8sha.results.terminal import screen
 from tests.hostile_names import names
 
 

@@ -33,9 +33,10 @@ from pytest_k8sha.models.tenants.tenancy_models.registry import Models
 from pytest_k8sha.models.workloads.namespaces import ADD_ON_NAMESPACES, MANAGED_NAMESPACES
 from pytest_k8sha.nightly.baseline import ClusterBaseline, changes
 from pytest_k8sha.plugin.fixture_support import inline_checks
-from pytest_k8sha.results import as_json, html
+from pytest_k8sha.results import as_json
+from pytest_k8sha.results.html import run_page
 from pytest_k8sha.results.merge import merge
-from pytest_k8sha.results.terminal import Overview
+from pytest_k8sha.results.terminal.overview import Overview
 from pytest_k8sha.runs.selection import select
 from tests.unit.results.test_model import record_of, result
 
@@ -199,7 +200,11 @@ def test_reports_omit_an_absent_system(
 ) -> None:
     absent = result("not evaluated", "AVL-WID-001", reason="needs widgets", **fields)
     model = merge([record_of(absent, result("passed", cluster=evaluated_on))])
-    outputs = ["\n".join(Overview(model).details()), html.render(model), json.dumps(as_json(model))]
+    outputs = [
+        "\n".join(Overview(model).details()),
+        run_page.render(model),
+        json.dumps(as_json(model)),
+    ]
     assert ["needs widgets" in output for output in outputs] == [listed] * 3
     assert (model.totals.not_evaluated, len(model.absent)) == (listed, not listed)
 

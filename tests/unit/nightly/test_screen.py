@@ -7,8 +7,8 @@ import shlex
 
 import pytest
 
-from pytest_k8sha.results.screen import rows
-from pytest_k8sha.results.terminal import ROWS
+from pytest_k8sha.results.terminal.overview import ROWS
+from pytest_k8sha.results.terminal.screen import rows
 from tests.unit.nightly.test_inconclusive_subjects import ANY, QUEUE, acceptable, checked
 from tests.unit.nightly.test_nightly import CHECK
 from tests.unit.results.test_accepted_problems import WEB, failure, k8sha, single

@@ -11,13 +11,13 @@ import pytest
 
 from pytest_k8sha import results as reports
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.results import html
 from pytest_k8sha.results.answers.model import Basis, RunQuestion, ShortAnswer
 from pytest_k8sha.results.answers.questions import FEWEST_CHECKS, is_nothing_broken, run_answers
 from pytest_k8sha.results.exceptions import Rule, apply
+from pytest_k8sha.results.html import run_page
 from pytest_k8sha.results.ownership import teams
 from pytest_k8sha.results.problems import Consequence, problems
-from pytest_k8sha.results.terminal import Overview
+from pytest_k8sha.results.terminal.overview import Overview
 from pytest_k8sha.runs.pytest_process import command_line
 from pytest_k8sha.runs.selection import select
 from tests.unit.results.recovery import samples
@@ -109,8 +109,8 @@ def every_form(model):
     forms = [
         " ".join(overview.all_lines()),
         " ".join(overview.details()),
-        html.render(model),
-        html.render_summary(model),
+        run_page.render(model),
+        run_page.render_summary(model),
         json.dumps(reports.as_json(model)),
     ]
     return [" ".join(form.split()) for form in forms]
@@ -266,7 +266,7 @@ def test_a_rehearsal_does_not_outweigh_unread_storage_or_missing_replication(run
 def test_the_page_tags_lost_data_with_the_heading_of_the_terminal(run_with):
     model = run_with(failure("RST-COV-001", finding("not-selected")))
 
-    (tag,) = re.findall(r'<span class="kind kind-\d">([^<]+)', html.render(model))
+    (tag,) = re.findall(r'<span class="kind kind-\d">([^<]+)', run_page.render(model))
 
     assert tag.upper() in Overview(model).all_lines()
 

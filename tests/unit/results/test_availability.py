@@ -15,11 +15,11 @@ from pytest_k8sha import results as reports
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.experiments.probes.outage import Outage
-from pytest_k8sha.results.html import render
+from pytest_k8sha.results.html.availability import DRAWN, advice, section
+from pytest_k8sha.results.html.run_page import render
+from pytest_k8sha.results.html.timeline import Timeline, interval
+from pytest_k8sha.results.html.timeline_svg import LEFT, RIGHT, WIDTH, draw
 from pytest_k8sha.results.model import ClusterView, ReportModel
-from pytest_k8sha.results.sections.availability import DRAWN, advice, section
-from pytest_k8sha.results.sections.timeline import Timeline, interval
-from pytest_k8sha.results.sections.timeline_svg import LEFT, RIGHT, WIDTH, draw
 from pytest_k8sha.results.totals import Totals
 from pytest_k8sha.results.tracking.compare import compare
 from tests.thorough import examples

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from jinja2 import DictLoader, Environment
 
-from pytest_k8sha.results.template_cache import Compiled
+from pytest_k8sha.results.html.template_cache import Compiled
 
 
 def shown(folder: Path, text: str = "{{ name }}!") -> str:
@@ -40,7 +40,9 @@ def test_a_template_is_compiled_once(tmp_path: Path, compiled: list[str]) -> Non
     assert shown(folder, "{{ name }}?") == "&lt;b&gt;?"
     assert len(compiled) == 2
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("pytest_k8sha.results.template_cache.version", lambda _: "another release")
+        patch.setattr(
+            "pytest_k8sha.results.html.template_cache.version", lambda _: "another release"
+        )
         shown(folder, "{{ name }}?")
     assert len(compiled) == 3
 

@@ -11,12 +11,13 @@ from pytest_k8sha.audits import oscal
 from pytest_k8sha.drills import controls
 from pytest_k8sha.nightly.baseline import ClusterBaseline, changes
 from pytest_k8sha.nightly.history.fault_table.table import Collector
-from pytest_k8sha.results import as_json, html
+from pytest_k8sha.results import as_json
 from pytest_k8sha.results.findings import offenders
 from pytest_k8sha.results.fixes.fix_plan import Target
 from pytest_k8sha.results.formats import exports
+from pytest_k8sha.results.html import run_page
 from pytest_k8sha.results.merge import merge
-from pytest_k8sha.results.terminal import Overview
+from pytest_k8sha.results.terminal.overview import Overview
 from pytest_k8sha.results.tracking.compare import compare
 from tests.unit.cli.test_problem_commands import failure, finding
 from tests.unit.results.test_model import record_of, result
@@ -54,8 +55,8 @@ def test_every_output_has_the_mark(
         "terminal": Overview(model).lines(),
         "details": Overview(model).details(),
         "nightly": Overview(model).details(with_entries=False),
-        "html": html.render(model),
-        "pdf": html.render_summary(model),
+        "html": run_page.render(model),
+        "pdf": run_page.render_summary(model),
         "json": as_json(model),
         "junit": exports.as_junit(model),
         "sarif": exports.as_sarif(model),

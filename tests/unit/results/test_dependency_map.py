@@ -16,12 +16,12 @@ from pytest_k8sha.results import as_json
 from pytest_k8sha.results.dependencies import searched
 from pytest_k8sha.results.dependencies.drawing import HEIGHT, WIDTH, drawings
 from pytest_k8sha.results.dependencies.text import as_dot, block_on_hang, depend_on
-from pytest_k8sha.results.html import render
+from pytest_k8sha.results.html.run_page import render
 from pytest_k8sha.results.merge import merge
 from pytest_k8sha.results.ownership.teams import select
 from pytest_k8sha.results.problems import problems, todo_list
 from pytest_k8sha.results.rehearsals.answer import answers
-from pytest_k8sha.results.terminal import Overview
+from pytest_k8sha.results.terminal.overview import Overview
 from tests.unit.results.test_model import record_of
 from tests.unit.results.whatif_samples import checked, loss, stuck
 

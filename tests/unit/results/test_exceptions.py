@@ -22,11 +22,11 @@ from pytest_k8sha.results import as_json
 from pytest_k8sha.results.exceptions import Exceptions, Rule, apply, read, rule_for
 from pytest_k8sha.results.exceptions.exceptions_file import add
 from pytest_k8sha.results.findings import offenders
-from pytest_k8sha.results.html import render
+from pytest_k8sha.results.html.run_page import render
 from pytest_k8sha.results.labels import headline
 from pytest_k8sha.results.model import ReportModel
-from pytest_k8sha.results.overview.changes import accepted_lines
-from pytest_k8sha.results.terminal import Overview
+from pytest_k8sha.results.terminal.changes import accepted_lines
+from pytest_k8sha.results.terminal.overview import Overview
 from pytest_k8sha.results.worst import worst
 from tests.unit.results.test_findings import NEW, NO_BUDGET, WEB, failed, model_of
 from tests.unit.results.test_model import result

@@ -14,7 +14,7 @@ from pytest_k8sha.results import threshold
 from pytest_k8sha.results.exceptions import apply, rule_for, rule_for_problems
 from pytest_k8sha.results.findings import offenders
 from pytest_k8sha.results.formats import exports
-from pytest_k8sha.results.html import render
+from pytest_k8sha.results.html.run_page import render
 from pytest_k8sha.results.ownership.teams import select
 from pytest_k8sha.results.problems import problems
 from tests.unit import history_sample

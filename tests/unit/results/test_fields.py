@@ -8,9 +8,9 @@ import pytest
 
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.results.fields import read
+from pytest_k8sha.results.html.timeline import COLUMNS, Timeline
 from pytest_k8sha.results.model import Result
 from pytest_k8sha.results.run_view import RunView
-from pytest_k8sha.results.sections.timeline import COLUMNS, Timeline
 
 
 @pytest.mark.parametrize(

@@ -9,10 +9,10 @@ import pytest
 from pytest_k8sha.checks.availability.workloads.pod_placement import spread
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.results.findings import History, cause_of, offenders, stable
-from pytest_k8sha.results.html import render
+from pytest_k8sha.results.html.run_page import render
 from pytest_k8sha.results.merge import merge
 from pytest_k8sha.results.model import ReportModel
-from pytest_k8sha.results.overview.changes import change_lines
+from pytest_k8sha.results.terminal.changes import change_lines
 from pytest_k8sha.results.tracking.compare import compare
 from tests.unit.results.test_model import record_of, result
 from tests.unit.workload_sample import inventory, pods, workload

@@ -7,8 +7,8 @@ from typing import Any
 from pytest_k8sha.models.fleet.cluster_status import ClusterStatus
 from pytest_k8sha.models.fleet.overview import Overview, remarks
 from pytest_k8sha.models.fleet.table import COLUMNS, rights, rows
+from pytest_k8sha.results.html.fleet import fleet
 from pytest_k8sha.results.merge import merge
-from pytest_k8sha.results.sections.fleet import fleet
 from tests.unit.results.test_tables import page, record, words
 
 NOW = 1_000_000.0

@@ -12,12 +12,12 @@ from pytest_k8sha.core.model import Impact, Verdict
 from pytest_k8sha.core.reason_code import ReasonCode
 from pytest_k8sha.plugin.collection.requirements import unfit_for
 from pytest_k8sha.results.exceptions import Rule, apply
-from pytest_k8sha.results.html import render
+from pytest_k8sha.results.html.run_page import render
 from pytest_k8sha.results.model import RehearsedPatch
 from pytest_k8sha.results.not_checked import prerequisites
 from pytest_k8sha.results.problems import problems
 from pytest_k8sha.results.problems.problem_headline import problem_headline
-from pytest_k8sha.results.terminal import Overview
+from pytest_k8sha.results.terminal.overview import Overview
 from tests.unit.cli.test_problem_commands import failure, finding, scale
 from tests.unit.results.test_exceptions import RULE, TODAY
 from tests.unit.results.test_findings import model_of

@@ -20,11 +20,11 @@ from hypothesis import strategies as st
 from pytest_k8sha import results as reports
 from pytest_k8sha.core.errors import EnvironmentFailure
 from pytest_k8sha.core.safety.hash_chain import Line, Record, RecordFile
-from pytest_k8sha.results.html import render, render_summary
+from pytest_k8sha.results.html.rendering import write
+from pytest_k8sha.results.html.run_page import render, render_summary
 from pytest_k8sha.results.merge import merge
 from pytest_k8sha.results.problems import problems, todo_list
-from pytest_k8sha.results.rendering import write
-from pytest_k8sha.results.terminal import Overview
+from pytest_k8sha.results.terminal.overview import Overview
 from tests.thorough import examples
 
 VOID = {"meta", "br", "hr", "input", "link", "img"}
@@ -352,7 +352,7 @@ def test_a_page_of_failures_alone_stays_bounded(checks: int, clusters: int) -> N
 
 def test_failures_beyond_the_budget_are_a_line_each(monkeypatch: pytest.MonkeyPatch) -> None:
     """Summaries are well-formed, and none is missing."""
-    monkeypatch.setattr("pytest_k8sha.results.html.FAILURE_BUDGET", 10_000)
+    monkeypatch.setattr("pytest_k8sha.results.html.run_page.FAILURE_BUDGET", 10_000)
     text = Page(
         page_of(*[result(n, count=3, cluster=f"c{m}") for n in range(20) for m in range(2)])
     ).text
@@ -381,10 +381,10 @@ def test_the_pass_rate_is_apart_from_the_coverage() -> None:
 def test_problems_beyond_the_limits_are_collected_or_counted(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr("pytest_k8sha.results.sections.todo_view.ENTRIES", 2)
+    monkeypatch.setattr("pytest_k8sha.results.html.todo_view.ENTRIES", 2)
     results = [result(n, check=f"APP-ANY-{n:03d}") for n in range(5)]
     assert "Problems with further causes 3 problems" in Page(page_of(*results)).text
-    monkeypatch.setattr("pytest_k8sha.results.sections.todo_view.INDEX_BUDGET", 1)
+    monkeypatch.setattr("pytest_k8sha.results.html.todo_view.INDEX_BUDGET", 1)
     assert "no room for 4 further problems" in Page(page_of(*results)).text
 
 

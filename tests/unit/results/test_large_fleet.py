@@ -8,7 +8,7 @@ import pytest
 
 from pytest_k8sha.core.safety import record_line
 from pytest_k8sha.results import shared_values
-from pytest_k8sha.results.html import MATRIX_CLUSTERS, render
+from pytest_k8sha.results.html.run_page import MATRIX_CLUSTERS, render
 from pytest_k8sha.results.problems import problems
 from tests.unit.results.test_html import Page, model_of, result
 

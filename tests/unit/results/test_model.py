@@ -14,11 +14,11 @@ from pytest_k8sha import results as reports
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety.hash_chain import Line, Record, RecordFile, read
-from pytest_k8sha.results.html import render
+from pytest_k8sha.results.html.run_page import render
 from pytest_k8sha.results.labels import headline
 from pytest_k8sha.results.merge import merge
 from pytest_k8sha.results.model import ReportModel, together
-from pytest_k8sha.results.overview.changes import change_lines
+from pytest_k8sha.results.terminal.changes import change_lines
 from pytest_k8sha.results.totals import Totals
 from pytest_k8sha.results.tracking.compare import compare
 

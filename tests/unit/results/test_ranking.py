@@ -13,7 +13,7 @@ from pytest_k8sha.results.model import ClusterView, ReportModel
 from pytest_k8sha.results.ownership.selection import Selection
 from pytest_k8sha.results.problems import Consequence, problem_lookup, problems, todo_list
 from pytest_k8sha.results.problems.titles import title
-from pytest_k8sha.results.terminal import Overview
+from pytest_k8sha.results.terminal.overview import Overview
 from tests.unit.results.test_problems import failed, finding
 
 TEAMS = {"shop": "shop", "monitoring": "platform", "ingress": "platform"}

@@ -9,8 +9,8 @@ import pytest
 from pytest_k8sha.core.finding import RootCause
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.results.fixes import fix_plan, fix_text
-from pytest_k8sha.results.overview.affected import affected_names
 from pytest_k8sha.results.problems import first_entries, object_problems, problems, todo_list
+from pytest_k8sha.results.problems.affected import affected_names
 from tests.unit.cli.test_problem_commands import scale
 from tests.unit.results.test_problems import failed, finding
 from tests.unit.results.test_ranking import DATABASE, INGRESS, listed, model_of, of, single

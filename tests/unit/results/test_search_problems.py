@@ -15,7 +15,7 @@ from pytest_k8sha.experiments.calls.problems import REMEDIES
 from pytest_k8sha.plugin.searches.search_problems import record_problem
 from pytest_k8sha.results import searches, threshold
 from pytest_k8sha.results.formats.exports import as_sarif
-from pytest_k8sha.results.html import render
+from pytest_k8sha.results.html.run_page import render
 from pytest_k8sha.results.merge import merge
 from pytest_k8sha.results.problems import Consequence, problems, todo_list
 from pytest_k8sha.results.problems.cause_table import cause_table

@@ -7,10 +7,10 @@ import pytest
 from pytest_k8sha import results as reports
 from pytest_k8sha.core.durations import format_duration
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.results.html import render
+from pytest_k8sha.results.html.run_page import render
 from pytest_k8sha.results.labels import advice, figure, headline, listed, rate
 from pytest_k8sha.results.merge import merge
-from pytest_k8sha.results.terminal import Overview
+from pytest_k8sha.results.terminal.overview import Overview
 from pytest_k8sha.results.worst import worst
 from tests.unit.results.test_model import record_of, report_of, result
 

@@ -12,9 +12,9 @@ from hypothesis import strategies as st
 
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety.hash_chain import Line, RecordFile
-from pytest_k8sha.results.html import render
+from pytest_k8sha.results.html.run_page import render
+from pytest_k8sha.results.html.tables import COLUMNS_SHOWN, GRID_SIDE, ROWS_SHOWN, drawn
 from pytest_k8sha.results.merge import merge
-from pytest_k8sha.results.sections.tables import COLUMNS_SHOWN, GRID_SIDE, ROWS_SHOWN, drawn
 from tests.thorough import examples
 
 

@@ -15,7 +15,7 @@ from pytest_k8sha.results import threshold
 from pytest_k8sha.results.exceptions import Rule, apply
 from pytest_k8sha.results.findings import offenders
 from pytest_k8sha.results.formats import exports
-from pytest_k8sha.results.html import render
+from pytest_k8sha.results.html.run_page import render
 from pytest_k8sha.results.merge import merge
 from pytest_k8sha.results.model import ReportModel
 from pytest_k8sha.results.ownership.teams import select

@@ -17,7 +17,7 @@ from pytest_k8sha.results.merge import merge
 from pytest_k8sha.results.model import ReportModel
 from pytest_k8sha.results.problems import problems
 from pytest_k8sha.results.run_view import Teardown
-from pytest_k8sha.results.terminal import Overview, arguments_for
+from pytest_k8sha.results.terminal.overview import Overview, arguments_for
 from tests.unit.cli.test_problem_commands import CAUSE, failure, finding, scale
 from tests.unit.results.test_exceptions import RULE
 from tests.unit.results.test_findings import model_of

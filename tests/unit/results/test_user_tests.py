@@ -10,13 +10,13 @@ from pytest_k8sha import results as reports
 from pytest_k8sha.core.safety.hash_chain import Record
 from pytest_k8sha.plugin.output.masking import mask_result
 from pytest_k8sha.results import labels
-from pytest_k8sha.results.html import render
+from pytest_k8sha.results.html import user_tests
+from pytest_k8sha.results.html.run_page import render
+from pytest_k8sha.results.html.timeline import Timeline
+from pytest_k8sha.results.html.timeline_groups import concurrent
+from pytest_k8sha.results.html.timeline_svg import LEFT, RIGHT, WIDTH, Picture, draw_together
 from pytest_k8sha.results.problems import problems, todo_list
 from pytest_k8sha.results.problems.problem_lookup import matching
-from pytest_k8sha.results.sections import user_tests
-from pytest_k8sha.results.sections.timeline import Timeline
-from pytest_k8sha.results.sections.timeline_groups import concurrent
-from pytest_k8sha.results.sections.timeline_svg import LEFT, RIGHT, WIDTH, Picture, draw_together
 from tests.unit.failover_sample import traffic, writes
 from tests.unit.results.test_html import Page
 

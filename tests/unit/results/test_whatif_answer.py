@@ -14,11 +14,11 @@ from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.results import as_json
 from pytest_k8sha.results.exceptions import Rule, apply
-from pytest_k8sha.results.html import render
+from pytest_k8sha.results.html.run_page import render
 from pytest_k8sha.results.ownership.teams import select
 from pytest_k8sha.results.rehearsals.answer import answers
 from pytest_k8sha.results.rehearsals.heat_map import Grid, State
-from pytest_k8sha.results.terminal import Overview
+from pytest_k8sha.results.terminal.overview import Overview
 from pytest_k8sha.whatif.change import effects
 from pytest_k8sha.whatif.outcomes import Blocker, Cause, Scenario, ScenarioOutcome, WorkloadEffect
 from tests import rewording

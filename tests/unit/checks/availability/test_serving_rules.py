@@ -36,7 +36,7 @@ from pytest_k8sha.experiments.probes.target import Target
 from pytest_k8sha.experiments.probes.traffic import Traffic
 from pytest_k8sha.models.routes import service_frontends
 from pytest_k8sha.models.routes.service_frontends import ServiceFrontend
-from pytest_k8sha.results.sections.timeline import Timeline
+from pytest_k8sha.results.html.timeline import Timeline
 from tests import detection
 from tests.unit.workload_sample import inventory, nodes, pods, service, thing, workload
 

@@ -10,8 +10,8 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.experiments.probes.interval import Interval
 from pytest_k8sha.experiments.probes.measured_duration import MeasuredDuration
-from pytest_k8sha.results.sections.timeline import Timeline
-from pytest_k8sha.results.sections.timeline_svg import draw
+from pytest_k8sha.results.html.timeline import Timeline
+from pytest_k8sha.results.html.timeline_svg import draw
 
 
 @pytest.mark.parametrize(

@@ -20,7 +20,7 @@ from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.models.tenants.resource_usage import prices, usage
 from pytest_k8sha.results import load, make
-from pytest_k8sha.results.sections import usage as drawn
+from pytest_k8sha.results.html import usage as drawn
 from tests.unit.report_sample import START
 from tests.unit.uncached import uncached
 

@@ -9,12 +9,12 @@ import pytest
 from pytest_k8sha import results as reports
 from pytest_k8sha.audits import sources
 from pytest_k8sha.core.model import ObjectRef, Verdict
-from pytest_k8sha.results import html
+from pytest_k8sha.results.html import run_page
 from pytest_k8sha.results.ownership import teams
 from pytest_k8sha.results.recovery import text
 from pytest_k8sha.results.recovery.standby import standby_answers
 from pytest_k8sha.results.recovery.table import recovery_table
-from pytest_k8sha.results.terminal import Overview
+from pytest_k8sha.results.terminal.overview import Overview
 from tests.unit.results.recovery.samples import (
     CLAIM,
     NO_BACKUP,
@@ -43,8 +43,8 @@ def every_form(model):
         "\n".join(overview.all_lines()),
         "\n".join(overview.details()),
         "\n".join(text.markdown(recovery_table(model))),
-        html.render(model),
-        html.render_summary(model),
+        run_page.render(model),
+        run_page.render_summary(model),
         json.dumps(reports.as_json(model)),
     ]
 
@@ -131,7 +131,7 @@ def test_the_standby_answer_names_failures_and_what_it_left_out(model_of):
     other_check = result("passed", "AVL-WRK-001", "east")
     model = model_of(standby(shop="passed", payroll="failed"), coverage(point()), other_check)
 
-    for form in ("\n".join(Overview(model).all_lines()), html.render(model)):
+    for form in ("\n".join(Overview(model).all_lines()), run_page.render(model)):
         assert "Deployment payroll/web" in form
         assert "DNS records" in form
 

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from pytest_k8sha.results.fields import moment
 
 if TYPE_CHECKING:
-    from pytest_k8sha.results.sections.timeline import Fault, Timeline
+    from pytest_k8sha.results.html.timeline import Fault, Timeline
 
 _ROUNDING = 0.0003
 """Seconds by which two records of one duration can differ."""

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.safety.hash_chain import damage_warning
 from pytest_k8sha.core.text import plural
 from pytest_k8sha.results import changes
-from pytest_k8sha.results.overview.priorities import EXPLANATION, EXTRA, status
-from pytest_k8sha.results.screen import ScreenSection, cut
+from pytest_k8sha.results.terminal.priorities import EXPLANATION, EXTRA, status
+from pytest_k8sha.results.terminal.screen import ScreenSection, cut
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.exceptions import Exceptions

@@ -14,11 +14,11 @@ from pytest_k8sha.results.dependencies import unobserved
 from pytest_k8sha.results.labels import left_behind, listed
 from pytest_k8sha.results.not_checked import gaps, missing_rights
 from pytest_k8sha.results.not_checked.reasons import by_reason
-from pytest_k8sha.results.overview import releases
-from pytest_k8sha.results.overview.priorities import ESSENTIAL, EXPLANATION, EXTRA, status
 from pytest_k8sha.results.rehearsals import answer
 from pytest_k8sha.results.rehearsals.check_ids import STANDBY_REHEARSAL
-from pytest_k8sha.results.screen import ScreenSection, cut, first_sentences, wrap
+from pytest_k8sha.results.terminal import releases
+from pytest_k8sha.results.terminal.priorities import ESSENTIAL, EXPLANATION, EXTRA, status
+from pytest_k8sha.results.terminal.screen import ScreenSection, cut, first_sentences, wrap
 from pytest_k8sha.results.threshold import is_open
 
 if TYPE_CHECKING:

@@ -11,9 +11,9 @@ from pytest_k8sha.results.labels import cut, listed
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.exceptions import Exceptions
+    from pytest_k8sha.results.html.fleet import FleetView
     from pytest_k8sha.results.model import ReportModel
     from pytest_k8sha.results.run_view import Digest, RunView
-    from pytest_k8sha.results.sections.fleet import FleetView
 
 
 class Banner(NamedTuple):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from pytest_k8sha.results.screen import ScreenSection, cut
+from pytest_k8sha.results.terminal.screen import ScreenSection, cut
 
 ESSENTIAL = 0
 ENTRY = 1

@@ -5,8 +5,8 @@ from __future__ import annotations
 from math import inf
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.results.overview.priorities import ENTRY, EXPLANATION
-from pytest_k8sha.results.screen import ScreenSection, cut
+from pytest_k8sha.results.terminal.priorities import ENTRY, EXPLANATION
+from pytest_k8sha.results.terminal.screen import ScreenSection, cut
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.model import ReportModel

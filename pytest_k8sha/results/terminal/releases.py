@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.results.screen import wrap
 from pytest_k8sha.results.shared_values import shared
+from pytest_k8sha.results.terminal.screen import wrap
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.model import ReportModel

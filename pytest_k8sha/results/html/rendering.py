@@ -22,10 +22,10 @@ from pytest_k8sha.results.dependencies import drawing
 from pytest_k8sha.results.dependencies import text as map_text
 from pytest_k8sha.results.dependencies.unobserved import unobserved
 from pytest_k8sha.results.fields import moment
+from pytest_k8sha.results.html.timeline import called, interval, measured
 from pytest_k8sha.results.labels import cut
 from pytest_k8sha.results.model import SEVERITIES, WORST_FIRST, Result, severity_rank, together
 from pytest_k8sha.results.recovery import text as recovery_text
-from pytest_k8sha.results.sections.timeline import called, interval, measured
 
 if TYPE_CHECKING:
     from jinja2 import Environment, Template
@@ -76,7 +76,7 @@ def write(page: str | Iterator[str], out: Path, name: str = "index.html") -> Pat
 def _environment(folder: Path) -> Environment:
     from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
-    from pytest_k8sha.results.template_cache import Compiled
+    from pytest_k8sha.results.html.template_cache import Compiled
 
     # Everything is escaped: every text of a record may come from a cluster, whose users are not the report's author.
     env = Environment(

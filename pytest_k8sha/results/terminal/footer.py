@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.text import plural
 from pytest_k8sha.results.not_checked import gaps, prerequisites
-from pytest_k8sha.results.screen import cut, rows
+from pytest_k8sha.results.terminal.screen import cut, rows
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.model import ReportModel

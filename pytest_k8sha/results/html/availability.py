@@ -7,9 +7,9 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.text import plural
+from pytest_k8sha.results.html.timeline import Timeline
+from pytest_k8sha.results.html.timeline_svg import Picture, draw
 from pytest_k8sha.results.model import WORST_FIRST, ReportModel, Result
-from pytest_k8sha.results.sections.timeline import Timeline
-from pytest_k8sha.results.sections.timeline_svg import Picture, draw
 from pytest_k8sha.results.totals import Totals
 from pytest_k8sha.results.worst import Worst, worst
 

@@ -9,7 +9,7 @@ from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.text import one_line, plural
 from pytest_k8sha.results.fixes.fix_text import replay_line, unresolved
-from pytest_k8sha.results.screen import cut, wrap
+from pytest_k8sha.results.terminal.screen import cut, wrap
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.problems import Problem

@@ -10,17 +10,17 @@ from typing import TYPE_CHECKING, NamedTuple
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.results import searches
 from pytest_k8sha.results.findings import identify
+from pytest_k8sha.results.html.availability import Course
+from pytest_k8sha.results.html.tables import drawn
+from pytest_k8sha.results.html.timeline import Timeline
+from pytest_k8sha.results.html.timeline_groups import concurrent
+from pytest_k8sha.results.html.timeline_svg import draw_together
 from pytest_k8sha.results.model import WORST_FIRST
-from pytest_k8sha.results.sections.availability import Course
-from pytest_k8sha.results.sections.tables import drawn
-from pytest_k8sha.results.sections.timeline import Timeline
-from pytest_k8sha.results.sections.timeline_groups import concurrent
-from pytest_k8sha.results.sections.timeline_svg import draw_together
 
 if TYPE_CHECKING:
+    from pytest_k8sha.results.html.tables import Drawn
+    from pytest_k8sha.results.html.timeline_svg import Picture
     from pytest_k8sha.results.model import Result
-    from pytest_k8sha.results.sections.tables import Drawn
-    from pytest_k8sha.results.sections.timeline_svg import Picture
 
 LISTED = 100
 """The most tests that the report shows by name."""

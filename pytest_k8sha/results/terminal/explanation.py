@@ -10,7 +10,7 @@ from pytest_k8sha.core.text import printable
 from pytest_k8sha.results.fixes import fix_plan
 from pytest_k8sha.results.problems import Problem, details
 from pytest_k8sha.results.problems.cause_table import cause_table
-from pytest_k8sha.results.screen import wrap
+from pytest_k8sha.results.terminal.screen import wrap
 
 if TYPE_CHECKING:
     from pytest_k8sha.results import searches

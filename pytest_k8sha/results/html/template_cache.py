@@ -21,7 +21,7 @@ class Compiled(FileSystemBytecodeCache):
         super().__init__(str(folder))
         with suppress(OSError):
             folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-        paths = sorted(Path(__file__).parent.rglob("*.py"))
+        paths = sorted(Path(__file__).parents[1].rglob("*.py"))
         modules = b"".join(path.read_bytes() for path in paths)
         self._made_by = f"{version('jinja2')} {sha256(modules).hexdigest()}"
 

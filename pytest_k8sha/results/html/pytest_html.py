@@ -6,9 +6,10 @@ from collections.abc import Mapping
 from typing import Any
 
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.results import fields, rendering
+from pytest_k8sha.results import fields
+from pytest_k8sha.results.html import rendering
+from pytest_k8sha.results.html.user_tests import UserTest, is_user_test
 from pytest_k8sha.results.model import Result
-from pytest_k8sha.results.sections.user_tests import UserTest, is_user_test
 
 _UNFOLD_PASSED = (
     ".passed .extras-row.hidden:has(.k8sha-test){display:table-row}"

@@ -13,11 +13,11 @@ from pytest_k8sha.core.text import noun_for, plural
 from pytest_k8sha.results.fixes import fix_text
 from pytest_k8sha.results.fixes.fix_plan import Target, can_be_printed
 from pytest_k8sha.results.labels import listed
-from pytest_k8sha.results.overview import releases
-from pytest_k8sha.results.overview.affected import affected_names
-from pytest_k8sha.results.overview.priorities import ENTRY, ESSENTIAL, EXPLANATION, EXTRA
+from pytest_k8sha.results.problems.affected import affected_names
 from pytest_k8sha.results.problems.joining import EXPLAINED_BY
-from pytest_k8sha.results.screen import ScreenSection, rows, wrap
+from pytest_k8sha.results.terminal import releases
+from pytest_k8sha.results.terminal.priorities import ENTRY, ESSENTIAL, EXPLANATION, EXTRA
+from pytest_k8sha.results.terminal.screen import ScreenSection, rows, wrap
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.model import ReportModel

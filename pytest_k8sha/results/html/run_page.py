@@ -20,6 +20,14 @@ from pytest_k8sha.results import labels, searches
 from pytest_k8sha.results.answers import text as answers_text
 from pytest_k8sha.results.answers.questions import is_nothing_broken, report_answers
 from pytest_k8sha.results.findings import foreign_clusters, of_result
+from pytest_k8sha.results.html import banners, user_tests
+from pytest_k8sha.results.html.availability import section
+from pytest_k8sha.results.html.fleet import fleet
+from pytest_k8sha.results.html.problem_chart import chart
+from pytest_k8sha.results.html.rendering import TEMPLATES, document, inline, template
+from pytest_k8sha.results.html.tables import Drawn, Shown, drawn
+from pytest_k8sha.results.html.todo_view import todo_view
+from pytest_k8sha.results.html.usage import usages
 from pytest_k8sha.results.labels import TEXT_LIMIT, cut
 from pytest_k8sha.results.model import (
     WORST_FIRST,
@@ -31,20 +39,12 @@ from pytest_k8sha.results.model import (
 )
 from pytest_k8sha.results.not_checked import prerequisites, skipped
 from pytest_k8sha.results.not_checked.reasons import by_reason
-from pytest_k8sha.results.overview.affected import affected_names
 from pytest_k8sha.results.problems import Problem, problems, todo_list
+from pytest_k8sha.results.problems.affected import affected_names
 from pytest_k8sha.results.problems.problem_headline import problem_headline
 from pytest_k8sha.results.recovery.standby import standby_answers
 from pytest_k8sha.results.recovery.table import recovery_table
 from pytest_k8sha.results.rehearsals import answer, heat_map
-from pytest_k8sha.results.rendering import TEMPLATES, document, inline, template
-from pytest_k8sha.results.sections import banners, user_tests
-from pytest_k8sha.results.sections.availability import section
-from pytest_k8sha.results.sections.fleet import fleet
-from pytest_k8sha.results.sections.problem_chart import chart
-from pytest_k8sha.results.sections.tables import Drawn, Shown, drawn
-from pytest_k8sha.results.sections.todo_view import todo_view
-from pytest_k8sha.results.sections.usage import usages
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.exceptions import Exceptions

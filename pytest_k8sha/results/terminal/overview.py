@@ -1,6 +1,6 @@
 """The result of a run in the terminal: the four answers, the top problems with their fixes, notices and a footer.
 
-The modules of `results.overview` describe each part in several lengths, each with a priority. `screen.fit` then gives
+The other modules of this package describe each part in several lengths, each with a priority. `screen.fit` then gives
 out the rows by priority, so that a small terminal loses the explanations before it loses a problem or a warning.
 """
 
@@ -21,18 +21,6 @@ from pytest_k8sha.results.answers.questions import is_nothing_broken, report_ans
 from pytest_k8sha.results.fixes.fix_plan import can_be_printed
 from pytest_k8sha.results.labels import headline, judged, judged_on, unjudged_critical, verdicts
 from pytest_k8sha.results.not_checked import gaps
-from pytest_k8sha.results.overview import releases
-from pytest_k8sha.results.overview.changes import (
-    accepted,
-    accepted_lines,
-    change_lines,
-    since_earlier,
-)
-from pytest_k8sha.results.overview.entries import Entries
-from pytest_k8sha.results.overview.footer import FOOTER_ROWS, Footer
-from pytest_k8sha.results.overview.measured_outages import outages, outages_part
-from pytest_k8sha.results.overview.notices import Notices
-from pytest_k8sha.results.overview.priorities import ENTRY, ESSENTIAL, EXPLANATION, status
 from pytest_k8sha.results.problems import Problem, TodoItem, first_entries, problems
 from pytest_k8sha.results.problems.grouping import todo_items
 from pytest_k8sha.results.problems.problem_headline import count_and_place, problem_headline
@@ -42,7 +30,19 @@ from pytest_k8sha.results.recovery import text as recovery_text
 from pytest_k8sha.results.recovery.standby import standby_answers
 from pytest_k8sha.results.recovery.table import recovery_table
 from pytest_k8sha.results.rehearsals import answer, answer_text
-from pytest_k8sha.results.screen import ScreenSection, cut, fit, rows
+from pytest_k8sha.results.terminal import releases
+from pytest_k8sha.results.terminal.changes import (
+    accepted,
+    accepted_lines,
+    change_lines,
+    since_earlier,
+)
+from pytest_k8sha.results.terminal.entries import Entries
+from pytest_k8sha.results.terminal.footer import FOOTER_ROWS, Footer
+from pytest_k8sha.results.terminal.measured_outages import outages, outages_part
+from pytest_k8sha.results.terminal.notices import Notices
+from pytest_k8sha.results.terminal.priorities import ENTRY, ESSENTIAL, EXPLANATION, status
+from pytest_k8sha.results.terminal.screen import ScreenSection, cut, fit, rows
 from pytest_k8sha.results.totals import Totals
 
 if TYPE_CHECKING:

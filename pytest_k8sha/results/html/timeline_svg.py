@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.text import shorten
-from pytest_k8sha.results.sections.timeline import Clause, Timeline, interval
-from pytest_k8sha.results.sections.timeline_groups import Track, distinct_faults
+from pytest_k8sha.results.html.timeline import Clause, Timeline, interval
+from pytest_k8sha.results.html.timeline_groups import Track, distinct_faults
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.fields import Pair

@@ -1,4 +1,0 @@
-"""The parts of the result of a run in the terminal, which `results.terminal.Overview` puts together.
-
-Start with `entries`.
-"""
