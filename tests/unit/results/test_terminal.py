@@ -155,7 +155,7 @@ def test_a_reason_for_not_evaluated_is_shown_only_where_a_verdict_is_expected() 
     assert Overview(model).lines()[-1].startswith("not checked: 1 check; ")
     assert "needs a GPU" not in "\n".join(Overview(model).lines())
     assert "needs a GPU" in "\n".join(Overview(model).details())
-    model.runs[0].argv = ("/suites/t.py::APP-GPU-001",)
+    model.runs[0].selected_tests = ("APP-GPU-001",)
     assert "not evaluated: APP-GPU-001: needs a GPU" in Overview(model).lines()
 
 
