@@ -30,7 +30,7 @@ LARGE = (
     "pytest",
     "urllib3",
     "kubernetes",
-    "pytest_k8sha.suites",
+    "pytest_k8sha.checks",
 )
 PROGRAM = """
 import sys

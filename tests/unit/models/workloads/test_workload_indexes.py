@@ -35,7 +35,7 @@ def test_indexes_have_the_tables_of_earlier_releases() -> None:
 def test_system_namespaces_are_loaded_on_first_use() -> None:
     program = (
         "import sys; from pytest_k8sha.models.workloads import namespaces; "
-        "print('pytest_k8sha.systems' in sys.modules, 'rook-ceph' in namespaces.SYSTEM)"
+        "print('pytest_k8sha.systems' in sys.modules, namespaces.is_system('rook-ceph'))"
     )
     assert processes.run([sys.executable, "-c", program], timeout=60).stdout.split() == [
         "False",
