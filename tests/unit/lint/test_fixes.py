@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -12,6 +13,7 @@ import yaml
 from pytest_k8sha.lint import fixes
 from pytest_k8sha.lint.chaos.linter import fix_file
 from pytest_k8sha.lint.engine import fixer
+from pytest_k8sha.lint.engine.finding import LintFinding
 from pytest_k8sha.lint.linter import lint
 from pytest_k8sha.lint.sources import files
 from tests.unit.lint.fix_manifests import LABELS, QUOTA, as_yaml, budget, deployment, obj
@@ -195,3 +197,26 @@ def test_the_chaos_linter_keeps_utf16_and_json(tmp_path: Path) -> None:
     path.write_bytes(text.encode("utf-16"))
     assert fix_file(path)
     assert path.read_bytes() == text.replace("Pod-Kill", "pod-kill").encode("utf-16")
+
+
+@pytest.mark.parametrize("unsafe", ["first", "second"])
+def test_an_unsafe_edit_does_not_hold_back_the_others_of_its_file(
+    tmp_path: Path, unsafe: str
+) -> None:
+    path = tmp_path / "app.yaml"
+    text = as_yaml(obj("v1", "ConfigMap", data={"first": 1, "second": 2}))
+    path.write_text(text)
+
+    def offered() -> list[LintFinding]:
+        """One finding has an edit that changes another field than its own."""
+        findings = [finding for finding in lint(files.read([path])).findings if finding.fixable]
+        return [
+            replace(finding, field="data.other") if finding.field == f"data.{unsafe}" else finding
+            for finding in findings
+        ]
+
+    assert len(fixer.write(offered(), fixes.is_safe)) == 1
+    assert fixer.write(offered(), fixes.is_safe) == []
+
+    expected = {"first": 1, "second": "2"} if unsafe == "first" else {"first": "1", "second": 2}
+    assert yaml.safe_load(path.read_text())["data"] == expected
