@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from hashlib import sha256
@@ -138,6 +138,11 @@ class Offender:
         binding = self.find(*BINDINGS)
         name = self.subject_with_sources
         return Claim(name, self.code, self.cause, self.targets, binding.kind if binding else "")
+
+    def has_opened_since(self, targets: Sequence[str]) -> bool:
+        """Whether it has a source or a port that the targets of an earlier finding or an exception show as closed."""
+        has_further_source = connections.has_opened(self.subject_with_sources, targets)
+        return has_further_source or narrowing.has_further_ports(self.targets, targets)
 
     def object_fields(self) -> dict[str, Any]:
         """Returns its object, related objects and location as JSON data."""
@@ -315,7 +320,7 @@ def match(current: Iterable[Offender], earlier: Iterable[Offender]) -> dict[str,
     same_object: dict[str, list[Offender]] = {}
     for new in current:
         same_id = by_id.get(new.id)
-        if same_id and not connections.has_opened(new.subject_with_sources, same_id.targets):
+        if same_id and not new.has_opened_since(same_id.targets):
             matches[new.id] = [same_id]
         elif new.code:
             names = _names(new)

@@ -127,7 +127,7 @@ def _access(name: str, code: str, targets: tuple[str, ...]) -> Access:
         ingress = Ingress(
             breadth=_INGRESS.index(kind),
             # Without targets, the ports of the code stand for every workload.
-            ports=tuple(_port_ranges(targets or [f"*: {values}"])),
+            ports=tuple(port_ranges(targets or [f"{connections.ANY_WORKLOAD}: {values}"])),
             closed_to=frozenset(connections.excepted(targets)),
             has_rule_for_all=ALL_NAMESPACES in targets,
         )
@@ -157,7 +157,7 @@ def _access(name: str, code: str, targets: tuple[str, ...]) -> Access:
     return Access(name)
 
 
-def _port_ranges(targets: Iterable[str]) -> Iterator[PortRange]:
+def port_ranges(targets: Iterable[str]) -> Iterator[PortRange]:
     """Reads targets such as ``shop/db: TCP 80, 8000-8080``."""
     for target in targets:
         workload, _, ports = target.partition(": ")

@@ -15,6 +15,9 @@ from pytest_k8sha.core.model import EXCEPT_TENANT, OTHER_TENANTS
 OPEN_TO_ALL = ("ingress-not-isolated", "ingress-from-all-namespaces")
 """The cause codes of connections that the target does not limit to certain tenants."""
 
+ANY_WORKLOAD = "*"
+"""In the targets of a finding, it stands for every workload: ``*: TCP 8000-8080``."""
+
 _CONNECTION = re.compile(rf"(?:tenants? (.+)|{OTHER_TENANTS}) → (tenant \S+)")
 """Matches ``tenants bank, crm → tenant shop``, and the same with `OTHER_TENANTS` as the source."""
 

@@ -96,11 +96,12 @@ class Result:
         return {*self.doubts, *undeclared}
 
 
-def from_visitors(visitors: Iterable[Visitor]) -> Condition:
-    """Returns when a connection is that of a declared visitor."""
+def from_visitors(visitors: Iterable[Visitor], *, at_any_port: bool = False) -> Condition:
+    """Returns when a connection is that of a declared visitor, to its port or else to any port of TCP."""
     alternatives = []
     for visitor in visitors:
-        parts: list[Condition] = [Ports(TCP, visitor.port, visitor.port)]
+        ports = Ports(TCP) if at_any_port else Ports(TCP, visitor.port, visitor.port)
+        parts: list[Condition] = [ports]
         for key, value in visitor.labels.items():
             parts.append(Comparison(Variable("source", "label", key), "in", (value,)))
         for key, value in visitor.namespace.items():

@@ -7,7 +7,7 @@ labels, which `witness` finds, and either end may be outside the cluster. `reach
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from itertools import product
 from typing import TYPE_CHECKING
 
@@ -46,6 +46,8 @@ class AllowedConnection:
     protocol: str
     port: int
     why: tuple[str, ...] = ()
+    open_ports: tuple[PortRange, ...] = field(default=(), compare=False)
+    """All numbered ports that are open between the two ends, with any labels. ``port`` is only an example."""
 
     @property
     def name(self) -> str:
@@ -60,14 +62,25 @@ class AllowedConnection:
 
 
 def allowed_connections(
-    evaluator: Evaluator, source: Place, target: Place, *, expected: Condition = False
+    evaluator: Evaluator,
+    source: Place,
+    target: Place,
+    *,
+    expected: Condition = False,
+    expected_if_named: Condition = False,
 ) -> list[AllowedConnection]:
     """Returns connections from ``source`` to ``target`` for each pair of rules that allows any, other than the
-    ``expected`` ones. Existing labels of an end are kept. Raises `Inconclusive` if the search ends early."""
+    ``expected`` ones. Existing labels of an end are kept. Raises `Inconclusive` if the search ends early.
+
+    ``expected_if_named`` are further expected connections, to a port of which only the name is known.
+    """
     egress = _filled_in(evaluator.steps("Egress", source, target), source, target)
     ingress = _filled_in(evaluator.steps("Ingress", target, source), source, target)
     unexpected = negate(_with_ends(expected, source, target))
     is_open = all_of([allowed(egress), allowed(ingress), unexpected])
+    unexpected_if_named = negate(_with_ends(expected_if_named, source, target))
+    if_named = unexpected_if_named if isinstance(target, Pod) else False  # only pods name ports
+    open_ports = _open_ranges(is_open)
 
     connections = []
     for steps in product(egress, ingress):
@@ -75,14 +88,16 @@ def allowed_connections(
             continue
 
         rules = all_of(step.when for step in steps)
-        for port, values in _open_ports(rules, is_open, may_name=isinstance(target, Pod)):
+        for port, values in _open_ports(rules, is_open, if_named):
             client = _with_labels(source, "source", values)
             server = _with_labels(target, "target", values)
             if isinstance(server, Pod):
                 server = replace(server, ports=(port,) if port.name else ())
 
             why = evaluator.evaluate(client, server, port.protocol, port.number).why
-            connections.append(AllowedConnection(client, server, port.protocol, port.number, why))
+            connections.append(
+                AllowedConnection(client, server, port.protocol, port.number, why, open_ports)
+            )
     return list(dict.fromkeys(connections))
 
 
@@ -93,10 +108,21 @@ def allows(evaluator: Evaluator, source: Place, target: Place) -> Condition:
     return all_of([allowed(egress), allowed(ingress)])
 
 
+def _open_ranges(is_open: Condition) -> tuple[PortRange, ...]:
+    """Returns the ranges of numbered ports at which some labels satisfy the condition."""
+    by_number = _at_name(is_open, "", "")
+    return tuple(
+        ports
+        for ports in port_segments([by_number])
+        if _find(assign(by_number, resolvers.of_port(ports.protocol, ports.start))) is not None
+    )
+
+
 def _open_ports(
-    rules: Condition, is_open: Condition, *, may_name: bool
+    rules: Condition, is_open: Condition, if_named: Condition
 ) -> Iterator[tuple[NamedPort, Witness]]:
-    """Yields the open ports among the usual one and the first of each range that the rules name, with their labels."""
+    """Yields the open ports among the usual one and the first of each range that the rules name, with their labels.
+    A named port must also satisfy ``if_named``."""
     condition = all_of([rules, is_open])
     numbered = [NamedPort("", USUAL[1], USUAL[0])]
     named = []
@@ -111,18 +137,18 @@ def _open_ports(
         NamedPort("", start, protocol)
         for protocol, start, _ in port_segments([_at_name(condition, "", "")])
     ]
-    choices = [[port] for port in dict.fromkeys(numbered)]
-    if may_name:
-        # A pod's author chooses the number of a named port.
-        numbers = dict.fromkeys(port.number for port in (*numbered, *starts))
-        for atom in dict.fromkeys(named):
-            choices.append([NamedPort(atom.name, number, atom.protocol) for number in numbers])
+    found = [_first_open(condition, [port]) for port in dict.fromkeys(numbered)]
 
-    found = list(filter(None, (_first_open(condition, ports) for ports in choices)))
-    if not found:
+    # A pod's author chooses the number of a named port.
+    numbers = dict.fromkeys(port.number for port in (*numbered, *starts))
+    for atom in dict.fromkeys(named):
+        ports = [NamedPort(atom.name, number, atom.protocol) for number in numbers]
+        found.append(_first_open(all_of([condition, if_named]), ports))
+
+    if not any(found):
         # Another rule may deny just these ports.
-        found = list(filter(None, [_first_open(condition, starts)]))
-    yield from found
+        found = [_first_open(condition, starts)]
+    yield from filter(None, found)
 
 
 def _first_open(

@@ -269,7 +269,7 @@ class Rule(FindingPattern):
         if not self.fits(offender, foreign=foreign):
             return False
         # A connection that has opened since is not accepted.
-        if self.targets and connections.has_opened(offender.subject_with_sources, self.targets):
+        if self.targets and offender.has_opened_since(self.targets):
             return False
         if self.code and offender.code:
             return stable(self.code, foreign=foreign) == offender.code

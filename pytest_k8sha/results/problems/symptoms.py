@@ -17,6 +17,8 @@ if TYPE_CHECKING:
 
 _ALL_PORTS = "ingress-not-isolated"
 """The cause code of pods without a NetworkPolicy. No further port can open to them."""
+_LIKE_A_PROBE = "allowed-by-policy"
+"""The cause code of connections that no probe tried. Accepting the problem accepts them, as it does those of probes."""
 _OUTAGES = {*joining.MISSING_REPLICAS, "image-pull-fails", "nodes-not-ready", "backup-job-fails"}
 """These causes have already happened. A status or an event that confirms any other cause, a prediction, is news."""
 _MEASURED_TWICE = {"etcd-out-of-space", "repelled-by-anti-affinity"}
@@ -33,7 +35,7 @@ def is_implied(finding: Offender, name: str) -> bool:
         return False
 
     lists_access = finding.targets or finding.claim.holder != finding.name
-    if lists_access and not finding.code.startswith(_ALL_PORTS):
+    if lists_access and not finding.code.startswith((_ALL_PORTS, _LIKE_A_PROBE)):
         return False
 
     own_cause, _ = row

@@ -10,7 +10,14 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Sequence
 
-from pytest_k8sha.core.access.claims import SEVERAL_NAMESPACES, Claim, Ingress, PortRange
+from pytest_k8sha.core.access.claims import (
+    SEVERAL_NAMESPACES,
+    Claim,
+    Ingress,
+    PortRange,
+    port_ranges,
+)
+from pytest_k8sha.core.access.connections import ANY_WORKLOAD
 from pytest_k8sha.core.access.permissions import Permission, beyond
 from pytest_k8sha.core.upgrade import shortened_codes
 
@@ -25,7 +32,11 @@ def covering(claim: Claim, earlier: Sequence[Claim], current: Sequence[Claim]) -
     if not access.scopes:
         codes = {other.code for other in current}
         return [
-            old for old in earlier if old.code not in codes and _has_values(old.code, claim.code)
+            old
+            for old in earlier
+            if old.code not in codes
+            and _has_values(old.code, claim.code)
+            and not has_further_ports(claim.targets, old.targets)
         ]
 
     used: list[Claim] = []
@@ -40,6 +51,16 @@ def covering(claim: Claim, earlier: Sequence[Claim], current: Sequence[Claim]) -
             return []
         used += covered
     return used
+
+
+def has_further_ports(targets: Sequence[str], earlier: Sequence[str]) -> bool:
+    """Whether ports are open to any workload that the ``earlier`` targets lack. False if those list no such ports."""
+    before = [ports for ports in port_ranges(earlier) if ports.workload == ANY_WORKLOAD]
+    if not before:
+        return False
+
+    before.sort(key=lambda ports: ports.first)
+    return not all(_is_within(ports, before) for ports in port_ranges(targets))
 
 
 def _has_values(earlier: str, code: str) -> bool:
@@ -117,7 +138,7 @@ def _by_connections(ingress: Ingress, earlier: Sequence[Claim]) -> list[Claim]:
     if not any(old_ingress.admits_as_much(ingress) for _, old_ingress in before):
         return []
 
-    workloads = {"*"} | {ports.workload for ports in ingress.ports}
+    workloads = {ANY_WORKLOAD} | {ports.workload for ports in ingress.ports}
     broader = []
     open_before: list[PortRange] = []
     for old, old_ingress in before:
@@ -135,7 +156,8 @@ def _is_within(ports: PortRange, ranges: Sequence[PortRange]) -> bool:
     """Whether ranges, which are sorted by their first port, together have each of the ports."""
     next_port = ports.first
     for other in ranges:
-        applies = other.workload in {"*", ports.workload} and other.protocol == ports.protocol
+        is_same_workload = other.workload in {ANY_WORKLOAD, ports.workload}
+        applies = is_same_workload and other.protocol == ports.protocol
         if applies and other.first <= next_port <= other.last:
             next_port = other.last + 1
     return next_port > ports.last

@@ -284,3 +284,36 @@ def test_an_exception_that_lists_no_missing_object_still_accepts_each():
     stored = Rule(problem="required-object-missing", object=WEB, reason="known", until=date.max)
 
     assert apply(model, [stored]).problems == 1
+
+
+def allowed_by_policy(examples, ports=""):
+    targets = [f"*: {ports}"] if ports else []
+    return [failure("TEN-NET-004", f"allowed-by-policy:{examples}", "tenant shop", targets=targets)]
+
+
+@pytest.mark.parametrize("is_accepted", [False, True])
+@pytest.mark.parametrize(
+    ("examples", "ports", "is_news"),
+    [
+        ("TCP 443,TCP 8080", "TCP 443, 8080-8085", False),
+        ("TCP 8080", "TCP 8080", False),
+        ("TCP 443,TCP 8080", "every port", True),
+        ("TCP 8080", "TCP 8080-9000", True),
+    ],
+)
+def test_a_rule_that_has_become_wider_is_news(site, is_accepted, examples, ports, is_news):
+    """Its finding keeps its cause code, which has one port for each rule."""
+    code = "TCP 443,TCP 8080"
+    site.night(allowed_by_policy(code, "TCP 443, 8080-8090"))
+    if is_accepted:
+        accept("TEN-NET-004")
+
+    assert bool(site.alarm(allowed_by_policy(examples, ports))) == is_news
+
+
+def test_an_exception_without_ports_still_accepts_its_connections(site):
+    site.night(allowed_by_policy("TCP 8080"))
+    accept("TEN-NET-004")
+
+    assert not site.alarm(allowed_by_policy("TCP 8080", "every port"))
+    assert still_open() == []

@@ -13,14 +13,16 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.checks.tenancy import controls
 from pytest_k8sha.checks.tenancy.network_isolation import timing
 from pytest_k8sha.checks.tenancy.network_isolation.connectivity_table import holds
+from pytest_k8sha.core.access.connections import ANY_WORKLOAD
 from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.models.network import unevaluated
 from pytest_k8sha.models.network.admin import without_blanket_allows
 from pytest_k8sha.models.network.connectivity_matrix import Expected, Route
-from pytest_k8sha.models.network.endpoints import OUTSIDE, TCP, Address, Place, Pod, namespaces_of
+from pytest_k8sha.models.network.endpoints import OUTSIDE, Address, Place, Pod, namespaces_of
 from pytest_k8sha.models.network.evaluate import without_blanket_rules
-from pytest_k8sha.models.network.openings import NOT_SELECTED, from_visitors, is_visitor
+from pytest_k8sha.models.network.openings import NOT_SELECTED, from_visitors
 from pytest_k8sha.models.network.policy import Policy, Spec
+from pytest_k8sha.models.network.port_ranges import in_words
 from pytest_k8sha.models.network.rules import IP_BLOCK, Rules
 from pytest_k8sha.models.network.sample_connections import (
     AllowedConnection,
@@ -57,12 +59,15 @@ def judge_neighbours(judge: Judge, survey: Survey) -> None:
             for pod in tenant_pods(survey, other)
         ]
         visitors = from_visitors(tenant.expects.visitors)
+        # The number of a named port may be the declared one.
+        at_any_port = from_visitors(tenant.expects.visitors, at_any_port=True)
         openings = []
         for source, target in product(foreign_pods, tenant_pods(survey, tenant)):
-            openings += allowed_connections(evaluator, source, target, expected=visitors)
+            openings += allowed_connections(
+                evaluator, source, target, expected=visitors, expected_if_named=at_any_port
+            )
 
-        open_paths = [each for each in openings if not _is_visitor_at_named_port(tenant, each)]
-        _judge_openings(judge, survey, tenant, "ways in from other tenants", open_paths)
+        _judge_openings(judge, survey, tenant, "ways in from other tenants", openings)
 
 
 def judge_ways_in(judge: Judge, survey: Survey) -> None:
@@ -128,14 +133,6 @@ def _undeclared_openings(
     return openings
 
 
-def _is_visitor_at_named_port(tenant: Tenant, opening: AllowedConnection) -> bool:
-    """Whether the source is a declared visitor, and the port has a name. Its number may then be the declared one."""
-    source = opening.source
-    if not (isinstance(source, Pod) and opening.name and opening.protocol == TCP):
-        return False
-    return any(is_visitor(source, visitor) for visitor in tenant.expects.visitors)
-
-
 def _judge_openings(
     judge: Judge, survey: Survey, tenant: Tenant, title: str, openings: Sequence[AllowedConnection]
 ) -> None:
@@ -174,8 +171,15 @@ def _judge_openings(
         related = namespaces_of(
             end for opening in certain for end in (opening.target, opening.source)
         )
+        # The code has one port for each rule, so only the targets show that a rule has become wider.
+        open_ports = in_words({each for opening in certain for each in opening.open_ports})
         judge.failed(
-            subject, seen=text, name=str(tenant), code=f"allowed-by-policy:{ports}", related=related
+            subject,
+            seen=f"{text}; the open ports are: {open_ports}" if open_ports else text,
+            name=str(tenant),
+            code=f"allowed-by-policy:{ports}",
+            targets=(f"{ANY_WORKLOAD}: {open_ports}",) if open_ports else (),
+            related=related,
         )
     elif doubtful:
         judge.inconclusive(

@@ -203,3 +203,33 @@ def test_a_further_namespace_is_read_and_its_packets_are_reported_as_missing() -
     (left,) = judge.findings
     assert (left.verdict, "acme-2" in left.subject) == (Verdict.NOT_EVALUATED, True)
     assert messages_of(INTO, surveyed(*good("acme-2"), spaces=("acme", "acme-2"))) == ""
+
+
+def test_a_visitor_at_a_named_port_does_not_hide_another_pod_of_the_same_rule() -> None:
+    def survey_admitting(*apps: str) -> Any:
+        pods = {"matchExpressions": [{"key": "app", "operator": "In", "values": list(apps)}]}
+        rule = {"from": [{"namespaceSelector": {}, "podSelector": pods}], "ports": [{"port": "db"}]}
+        entry = written(name="entry", podSelector={}, ingress=[rule])
+        leaving = written(
+            "globex", "leaving", podSelector=pods, policyTypes=["Egress"], egress=[{}]
+        )
+        return surveyed(entry, leaving, globex={"k8sha.dev/serves": "ingress"})
+
+    assert messages_of(NEIGHBOURS, survey_admitting("in")) == ""
+    assert "'app': 'other'" in messages_of(NEIGHBOURS, survey_admitting("in", "other"))
+
+
+@pytest.mark.parametrize(
+    ("ports", "expected"),
+    [
+        ([{"port": 8080}], "*: TCP 8080"),
+        ([{"port": 8080, "endPort": 9000}], "*: TCP 8080-9000"),
+        ([], "*: every port"),
+    ],
+)
+def test_the_targets_have_all_open_ports(ports: list[Any], expected: str) -> None:
+    hole = written(name="hole", podSelector={}, ingress=[{"ports": ports}])
+    INTO(judge := Judge(), surveyed(hole))
+
+    (finding,) = (finding for finding in judge.findings if finding.verdict is Verdict.FAILED)
+    assert (finding.code, finding.targets) == ("allowed-by-policy:TCP 8080", (expected,))
