@@ -205,7 +205,11 @@ def test_a_further_namespace_is_read_and_its_packets_are_reported_as_missing() -
     assert messages_of(INTO, surveyed(*good("acme-2"), spaces=("acme", "acme-2"))) == ""
 
 
-def test_a_visitor_at_a_named_port_does_not_hide_another_pod_of_the_same_rule() -> None:
+def test_a_visitor_at_a_named_port_does_not_hide_another_pod_of_the_same_rule(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setitem(VISITOR, "port", 5432)  # not the number that is tried for a name
+
     def survey_admitting(*apps: str) -> Any:
         pods = {"matchExpressions": [{"key": "app", "operator": "In", "values": list(apps)}]}
         rule = {"from": [{"namespaceSelector": {}, "podSelector": pods}], "ports": [{"port": "db"}]}
