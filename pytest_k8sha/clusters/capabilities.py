@@ -4,7 +4,7 @@ Capabilities are short strings. A check names those that it needs in ``requires`
 
 ``api:GROUP``            the API group is served
 ``kind:PLURAL.GROUP``    the resource is served
-``any:POINT``            the ``api_group`` of any item of an extension point is served, such as ``any:service_meshes``
+``any:FAMILY``           the API group of any system of a family is served, such as ``any:service_meshes``
 ``nodes:real``           pods really run on at least one node
 ``nodes:simulated``      nodes are simulated (KWOK); pods are Running in the API only
 ``nodes:copied``         the cluster is a copy of another cluster
@@ -30,7 +30,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import apiservers
 from pytest_k8sha.clusters.kube.simulated_nodes import is_simulated
-from pytest_k8sha.core.catalogue.system_checks import alternatives
+from pytest_k8sha.core.catalogue.system_checks import FAMILIES, alternatives
 from pytest_k8sha.core.errors import (
     ApiError,
     K8shaError,
@@ -129,6 +129,10 @@ def lacks_system(capabilities: Capabilities, groups: Collection[str]) -> bool:
 def check_words(requires: Iterable[str]) -> None:
     """Raises `UsageError` for a requirement that no cluster could ever have."""
     for requirement in requires:
+        # The check would otherwise be left out on every cluster, as if its system were absent.
+        if requirement.startswith("any:") and requirement not in FAMILIES:
+            raise UsageError("unknown family of systems", value=requirement, allowed=FAMILIES)
+
         if not (_AT_LEAST.fullmatch(requirement) or _WORD.fullmatch(requirement)):
             examples = [
                 "nodes:real",

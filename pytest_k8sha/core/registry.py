@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import sys
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import cache
@@ -51,6 +52,8 @@ TypeName = Literal[
 """The types that a system can provide. Each has one `ExtensionPoint`, next to the code that uses it."""
 
 TYPE_NAMES = frozenset(get_args(TypeName))
+
+_USUAL_MODULES = {"Check": "checks", "LintRules": "lint_rules", "UndoHandler": "undo_handlers"}
 
 
 @dataclass(frozen=True)
@@ -235,6 +238,8 @@ class ExtensionPoint[T]:
         """The items of one system. Raises `EnvironmentFailure` if one cannot be loaded, or has another type."""
         type_name, _, attribute = self.name.partition(".")
         entries = [entry for entry in system.provides if _type_name(entry) == type_name]
+        if not entries and not system.built_in:
+            _refuse_undeclared_module(system, type_name)
         items = _resolve(system, entries)
 
         if attribute:
@@ -257,6 +262,21 @@ class ExtensionPoint[T]:
             f"the system {system.name} provides an item of the wrong type as {self.name}",
             value=getattr(item, "__name__", type(item).__name__),
             remedy=f"correct `provides` in {system.package}, or upgrade or uninstall that package",
+        )
+
+
+def _refuse_undeclared_module(system: System, type_name: str) -> None:
+    """Raises `EnvironmentFailure` if a system has the usual module for a type, which a run would silently omit."""
+    module = _USUAL_MODULES.get(type_name)
+    if not module:
+        return
+
+    folders = getattr(sys.modules.get(system.package), "__path__", ())
+    if any(Path(folder, f"{module}.py").exists() for folder in folders):
+        raise EnvironmentFailure(
+            f"the system {system.name} does not declare the items of its module {module}.py",
+            value=f"{system.package}.{module}",
+            remedy=f"add them to `provides` as {type_name}, or rename the module",
         )
 
 

@@ -210,8 +210,7 @@ def show(result: Overview) -> None:
     """Prints the status of the clusters as a table, the permissions of each context, and the problems."""
     from pytest_k8sha.core import clock
     from pytest_k8sha.core.model import Verdict
-    from pytest_k8sha.models.fleet import table
-    from pytest_k8sha.models.fleet.cluster_status import VERBS
+    from pytest_k8sha.models.fleet import VERBS, table
 
     columns = ["cluster", "state", *table.COLUMNS]
     cells = []

@@ -118,12 +118,19 @@ def third_party_checks() -> dict[str, CheckFunction]:
     }
 
 
+FAMILIES = {
+    "any:service_meshes": "ServiceMesh",
+    "any:network_components": "NetworkAddon.components",
+    "any:flow_relays": "NetworkAddon.flow_relay",
+}
+"""The requirements that any system of a family meets, each with the extension point that lists the family."""
+
+
 def alternatives(requirement: str) -> list[str]:
-    """Returns the API groups that meet a requirement ``any:POINT``; an empty list for any other requirement."""
-    family, _, point = requirement.partition(":")
-    if family != "any":
+    """Returns the API groups that meet a requirement of `FAMILIES`; an empty list for any other requirement."""
+    if requirement not in FAMILIES:
         return []
-    return [item.api_group for item in ExtensionPoint[Any](point)]
+    return [item.api_group for item in ExtensionPoint[Any](FAMILIES[requirement])]
 
 
 def api_groups(spec: CheckSpec, function: str = "") -> set[str]:

@@ -10,7 +10,7 @@ from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
 
 
@@ -50,7 +50,7 @@ class WorkflowEngine:
 
     api_group: str
     kinds: tuple[str, ...]
-    parameters: Callable[[Object, Cluster | None], Collection[str] | None]
+    parameters: Callable[[Object, ConnectedCluster | None], Collection[str] | None]
     """Returns the parameter names of a definition with a namespace; None if that needs a cluster and there is none."""
     new_run: Callable[[Object, Mapping[str, str]], Object]
     """Returns the object that runs a definition once with these parameters. The drill sets its name and namespace."""
@@ -72,7 +72,7 @@ def engine_for(obj: Object) -> WorkflowEngine | None:
 
 
 def select(
-    objects: list[Object], parameters: Collection[str], cluster: Cluster | None
+    objects: list[Object], parameters: Collection[str], cluster: ConnectedCluster | None
 ) -> tuple[Object, WorkflowEngine]:
     """Returns the only definition among the objects, and its engine.
 

@@ -2,3 +2,6 @@
 
 Start with `cluster_status` or `drift`.
 """
+
+VERBS = ("get", "list", "create", "update", "delete")
+"""The verbs that are checked for each resource; the table shows ``all`` if each is allowed."""

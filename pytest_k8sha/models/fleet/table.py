@@ -16,8 +16,6 @@ if TYPE_CHECKING:
 NAME = "fleet"
 """The table's name in the record."""
 
-VERBS = ("get", "list", "create", "update", "delete")
-"""The verbs that are checked for each resource; the table shows ``all`` if each is allowed."""
 RIGHTS = "rights"
 """The name of the table of each context's permissions."""
 

@@ -7,7 +7,8 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.models.fleet.table import COLUMNS, FRAME, NAME, RIGHTS, VERBS, ClusterHealth
+from pytest_k8sha.models.fleet import VERBS
+from pytest_k8sha.models.fleet.table import COLUMNS, FRAME, NAME, RIGHTS, ClusterHealth
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.model import Result

@@ -344,6 +344,12 @@ def test_a_mistake_in_a_declaration_is_an_error(
         UNDO_HANDLERS.items()
 
 
+def test_a_module_whose_items_are_not_declared_is_an_error(install: Install) -> None:
+    install(__init__=declaring("AddOn()"), undo_handlers=handlers("widget"))
+    with pytest.raises(EnvironmentFailure, match="does not declare"):
+        UNDO_HANDLERS.items()
+
+
 @pytest.mark.parametrize(
     ("entry", "message"),
     [

@@ -34,6 +34,10 @@ def definitions() -> dict[str, tuple[api.Definition, str]]:
     return found
 
 
+CALLBACKS = {"await_applied", "await_before_forward", "note_namespace", "note_forward"}
+"""The verbs call these to inform the running test. A test does not."""
+
+
 def needs_an_example(name: str, statement: api.Definition) -> bool:
     """Whether it is a public class, or a public method of `Cluster`. A property is not a method."""
     owner, _, member = name.partition(".")
@@ -41,7 +45,7 @@ def needs_an_example(name: str, statement: api.Definition) -> bool:
         return isinstance(statement, ast.ClassDef)
     if owner != "Cluster" or member.startswith("_") or not isinstance(statement, ast.FunctionDef):
         return False
-    return callable(getattr(Cluster, member))
+    return callable(getattr(Cluster, member)) and member not in CALLBACKS
 
 
 DOCSTRINGS = {

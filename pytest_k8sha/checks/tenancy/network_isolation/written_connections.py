@@ -341,10 +341,15 @@ def _sort_sources(
 
         if certain:
             sources.add_open(name, certain)
-        elif doubts:
+
+        # Also beside a certain opening, since an exception for that one must not hide them.
+        if doubts:
             reason = _describe_doubts("open", doubts)
             sources.undecided.setdefault(reason, []).append(name)
-        elif possibly_open := connections.possibly_open(source, target):
+        if certain or doubts:
+            continue
+
+        if possibly_open := connections.possibly_open(source, target):
             reason = _describe_doubts("closed", possibly_open.values())
             sources.undecided.setdefault(reason, []).append(name)
         else:

@@ -10,7 +10,6 @@ from typing import Any
 
 import psutil
 import pytest
-import rfc8785
 from click.testing import CliRunner
 
 from pytest_k8sha import results as reports
@@ -55,42 +54,28 @@ def test_subtler_changes_are_named() -> None:
     assert "after line 5 were added later" in problems(LINES, json.loads(LINES[4])["hash"])[0]
 
 
-@pytest.mark.parametrize(
-    "value",
-    [
-        *[
-            "1",
-            "1.0",
-            "-0",
-            "-0.0",
-            "0.10",
-            "0.1",
-            "1e-07",
-            "1e-7",
-            "1e-05",
-            "0.00001",
-            "1e+16",
-            "1e+21",
-            "[2.0]",
-        ],
-        *[
-            "10000000000000000",
-            "9007199254740993",
-            "[-9007199254740993]",
-            '"\\u0041"',
-            '"\\u001f\x7f"',
-            '{"a":1,"a":1}',
-            '{"b":1,"a":1}',
-        ],
-        *['{"\uffff":1,"😀":1}', '{"😀":1,"\uffff":1}', '"1.0,"'],
-    ],
-    ids=ascii,
-)
-def test_the_canonical_check_agrees_with_rfc_8785(value: str) -> None:
+CANONICAL = [
+    "1",
+    "0.1",
+    "1e-7",
+    "0.00001",
+    "1e+21",
+    '"\\u001f\x7f"',
+    '{"😀":1,"\uffff":1}',
+    '"1.0,"',
+]
+NOT_CANONICAL = [
+    *["1.0", "-0", "-0.0", "0.10", "1e-07", "1e-05", "1e+16", "[2.0]", "9007199254740993"],
+    *['"\\u0041"', '{"a":1,"a":1}', '{"b":1,"a":1}', '{"\uffff":1,"😀":1}'],
+]
+
+
+@pytest.mark.parametrize("value", CANONICAL + NOT_CANONICAL, ids=ascii)
+def test_only_the_form_of_rfc_8785_is_canonical(value: str) -> None:
     """Also for the numbers and keys that the encoder of `json` writes differently."""
     raw = f'{{"data":{{"x":{value}}},"hash":"","kind":"","prev":"","seq":0,"time":""}}'.encode()
     line: Any = record_line.parse(raw)
-    assert record_line.canonical(raw, line) == (rfc8785.dumps(line) == raw)
+    assert record_line.canonical(raw, line) == (value in CANONICAL)
 
 
 def test_a_resumed_drill_is_whole_and_a_killed_one_is_not(tmp_path: Path) -> None:

@@ -101,7 +101,7 @@ def session(monkeypatch):
 
 def cluster_with(status):
     """Returns a cluster in which each pod and node has this status."""
-    item = {"metadata": {"name": "proxy", "namespace": "proxy"}, "status": status}
+    item = {"metadata": {"name": "proxy", "namespace": "proxy"}, "spec": {}, "status": status}
     cluster = MagicMock()
     cluster.client.resource().create.return_value = item
     cluster.resource().get.return_value = item

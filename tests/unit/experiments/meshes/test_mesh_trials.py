@@ -26,10 +26,11 @@ from pytest_k8sha.checks.tenancy.network_isolation.mesh_access import (
     check_mtls,
     judge_policy,
 )
-from pytest_k8sha.clusters.capabilities import Capabilities, lacks_system
+from pytest_k8sha.clusters.capabilities import Capabilities, check_words, lacks_system
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.catalogue.declaration import spec_of
-from pytest_k8sha.core.catalogue.system_checks import api_groups
+from pytest_k8sha.core.catalogue.system_checks import FAMILIES, alternatives, api_groups
+from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.experiments.meshes.callers import Reply, parse
@@ -174,3 +175,13 @@ def test_the_trials_need_any_mesh() -> None:
     assert (with_mesh.missing(need), lacks_system(with_mesh, api_groups(spec))) == ([], False)
     assert (len(without.missing(need)), lacks_system(without, api_groups(spec))) == (1, True)
     assert Capabilities(unread={"api:security.istio.io": "503"}).undecided(need) == need
+
+
+@pytest.mark.parametrize("family", FAMILIES)
+def test_each_family_has_a_system(family: str) -> None:
+    assert alternatives(family)
+
+
+def test_a_misspelt_family_is_refused() -> None:
+    with pytest.raises(UsageError, match="any:service_mesh"):
+        check_words(["any:service_mesh"])
