@@ -21,7 +21,7 @@ from pytest_k8sha.core.errors import K8shaError, NotEvaluated
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.network.addresses import join_host_port
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.experiments import tenant_pods as escape_pods
+from pytest_k8sha.experiments import tenant_pods
 from pytest_k8sha.experiments.connections.probing import probe_pods
 from pytest_k8sha.experiments.probes.clients.pod_requests import RelayedHttpRequest
 from pytest_k8sha.experiments.probes.clients.protocols import Result
@@ -134,7 +134,7 @@ def ask(cluster: Cluster, services: Sequence[ServicePlan]) -> tuple[list[Service
 
     Raises `K8shaError` if no pod can send requests.
     """
-    image = escape_pods.ensure_image(cluster)
+    image = tenant_pods.ensure_image(cluster)
     tcp = [service for service in services if service.target.describe()["kind"] == "tcp"]
     web = [service for service in services if service not in tcp]
     files = list(dict.fromkeys(service.ca for service in web))
@@ -146,11 +146,11 @@ def ask(cluster: Cluster, services: Sequence[ServicePlan]) -> tuple[list[Service
             {"metadata": {"name": AUTHORITIES}, "data": data}, namespace
         )
         (pod,) = stack.enter_context(
-            escape_pods.serving(cluster, [_client_pod(image, namespace, files)])
+            tenant_pods.serving(cluster, [_client_pod(image, namespace, files)])
         )
         answers = []
         for number, file in enumerate(files, 1):
-            agent = replace(escape_pods.agent(cluster, pod), port=escape_pods.PORT + number)
+            agent = replace(tenant_pods.agent(cluster, pod), port=tenant_pods.PORT + number)
             answers += _ask_by_http(agent, [service for service in web if service.ca == file])
 
         answers += [_ask_by_tcp(cluster, pod, service) for service in tcp]
@@ -160,12 +160,12 @@ def ask(cluster: Cluster, services: Sequence[ServicePlan]) -> tuple[list[Service
 
 def _client_pod(image: str, namespace: str, files: Sequence[Path | None]) -> Object:
     """Returns a pod with the agent, and for each CA file an HTTP proxy container that trusts only that file."""
-    pod = probe_pods.pod_of(nonce("ask"), {}, None, image, (escape_pods.PORT,))
+    pod = probe_pods.pod_of(nonce("ask"), {}, None, image, (tenant_pods.PORT,))
     pod["metadata"]["namespace"] = namespace
     pod["spec"]["volumes"] = [{"name": AUTHORITIES, "configMap": {"name": AUTHORITIES}}]
     (agent,) = pod["spec"]["containers"]
     for number, file in enumerate(files, 1):
-        port = escape_pods.PORT + number
+        port = tenant_pods.PORT + number
         container = {
             **agent,
             "name": f"p{port}",
@@ -185,10 +185,10 @@ def _ask_by_http(agent: Agent, services: Sequence[ServicePlan]) -> list[ServiceR
 
     The last target is the pod itself, which shows that the tunnel works and how much latency it adds.
     """
-    itself = Target(f"http://127.0.0.1:{escape_pods.PORT}/hostname", expect=agent.pod.name)
+    itself = Target(f"http://127.0.0.1:{tenant_pods.PORT}/hostname", expect=agent.pod.name)
     plain_targets = [*(service.target for service in services), itself]
     targets = [
-        RelayedHttpRequest({**target.describe(), "agent": escape_pods.PORT})
+        RelayedHttpRequest({**target.describe(), "agent": tenant_pods.PORT})
         for target in plain_targets
     ]
 
@@ -268,7 +268,7 @@ def _ask_by_tcp(cluster: Cluster, pod: Object, service: ServicePlan) -> ServiceR
 def _connect(cluster: Cluster, pod: Object, address: str, seconds: float) -> str:
     """Connects from the pod. Returns the error of agnhost's ``connect``; empty on success."""
     agent = pod["spec"]["containers"][0]["name"]
-    done = escape_pods.call(
+    done = tenant_pods.call(
         cluster.client, pod, "connect", address, f"--timeout={seconds:f}s", container=agent
     )
     if done.code == 0:

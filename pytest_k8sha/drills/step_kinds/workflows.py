@@ -137,7 +137,7 @@ def judge(
 @contextmanager
 def receiver(cluster: Cluster) -> Iterator[tuple[str, Callable[[], bool]]]:
     """Runs a pod that logs HTTP requests. Yields a URL of it, and a function that tells whether it was requested."""
-    from pytest_k8sha.experiments import tenant_pods as escape_pods
+    from pytest_k8sha.experiments import tenant_pods
     from pytest_k8sha.experiments.connections.probing import probe_pods
 
     missing = cluster.capabilities.missing(["nodes:real"])
@@ -146,11 +146,11 @@ def receiver(cluster: Cluster) -> Iterator[tuple[str, Callable[[], bool]]]:
         raise error_type(f"the receiver of the workflow's notification {missing[0]}")
 
     pod = probe_pods.pod_of(
-        nonce("receiver"), {}, None, escape_pods.ensure_image(cluster), (probe_pods.CONTROL,)
+        nonce("receiver"), {}, None, tenant_pods.ensure_image(cluster), (probe_pods.CONTROL,)
     )
     namespace = pod["metadata"]["namespace"] = cluster.create_namespace("k8sha-receiver")
     try:
-        with escape_pods.serving(cluster, [pod]) as (running,):
+        with tenant_pods.serving(cluster, [pod]) as (running,):
             address, marker = running["status"]["podIP"], nonce("notification")
             url = f"http://{join_host_port(address, probe_pods.CONTROL)}/echo?msg={marker}"
             yield (

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive
-from pytest_k8sha.experiments import tenant_pods as escape_pods
+from pytest_k8sha.experiments import tenant_pods
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
@@ -35,7 +35,7 @@ def meter(cluster: ConnectedCluster, pod: dict[str, Any]) -> Meter:
     """Reads the cgroup (v2 or v1) from inside the container. Raises `Inconclusive` if there is none."""
 
     def file(path: str) -> str:
-        return (escape_pods.read(cluster.client, pod, f"/sys/fs/cgroup/{path}") or "").strip()
+        return (tenant_pods.read(cluster.client, pod, f"/sys/fs/cgroup/{path}") or "").strip()
 
     stat = _parse_stat(file("cpu.stat"))
     at = clock.now()

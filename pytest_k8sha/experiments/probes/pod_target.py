@@ -120,7 +120,7 @@ class PodTarget(Target):
     def opened(self, rate: float) -> Iterator[dict[str, Any]]:
         """Yields once the pod's agent responds. Raises `UsageError` for a rate that would itself load the cluster, and
         `NotEvaluated` if the pod does not start."""
-        from pytest_k8sha.experiments import tenant_pods as escape_pods
+        from pytest_k8sha.experiments import tenant_pods
         from pytest_k8sha.experiments.connections.probing import probe_pods
 
         cluster = self.cluster
@@ -133,7 +133,7 @@ class PodTarget(Target):
             error_type = cluster.capabilities.error_type(["nodes:real"])
             raise error_type(f"a probe from a pod {missing[0]}")
 
-        image = escape_pods.ensure_image(cluster)
+        image = tenant_pods.ensure_image(cluster)
         with ExitStack() as stack:
             namespace = self.namespace
             if not namespace:
@@ -144,7 +144,7 @@ class PodTarget(Target):
                 nonce("probe"), self.labels, self.node or None, image, (probe_pods.CONTROL,)
             )
             pod["metadata"]["namespace"] = namespace
-            (created,) = stack.enter_context(escape_pods.serving(cluster, [pod]))
+            (created,) = stack.enter_context(tenant_pods.serving(cluster, [pod]))
             config = {
                 "pod": created["metadata"]["name"],
                 "namespace": namespace,

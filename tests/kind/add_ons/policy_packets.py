@@ -15,7 +15,7 @@ from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.experiments import tenant_pods as escape_pods
+from pytest_k8sha.experiments import tenant_pods
 from pytest_k8sha.experiments.connections.probing import probe_pods
 from pytest_k8sha.experiments.connections.probing.agnhost import dial
 from pytest_k8sha.experiments.connections.probing.changes import DIAL_TIMEOUT, has_answered
@@ -110,7 +110,7 @@ class Testbed:
                 )
                 for _, target, protocol, port in keys
             ]
-            lanes = escape_pods.agent(self.cluster, self.pods[source]).batch(paths, DIAL_TIMEOUT)
+            lanes = tenant_pods.agent(self.cluster, self.pods[source]).batch(paths, DIAL_TIMEOUT)
             return dict(zip(keys, map(has_answered, lanes), strict=True))
 
         with ThreadPoolExecutor(len(self.pods)) as pool:
@@ -142,7 +142,7 @@ def testbed(cluster: Cluster) -> Iterator[Testbed]:
             )
             pod["metadata"]["namespace"], pod["spec"]["serviceAccountName"] = namespace, app
             manifests.append(pod)
-    with escape_pods.serving(cluster, manifests) as pods:
+    with tenant_pods.serving(cluster, manifests) as pods:
         result = Testbed(cluster, namespaces, {pod["metadata"]["name"]: pod for pod in pods})
         eventually(
             lambda: all(result.send().values()), what="all pods reach each other", timeout=60

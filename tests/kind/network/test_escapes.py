@@ -32,7 +32,7 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.experiments import tenant_pods as escape_pods
+from pytest_k8sha.experiments import tenant_pods
 from pytest_k8sha.models.tenants.tenant import Tenant
 from tests import detection
 from tests.kind import escape_tenants
@@ -253,11 +253,11 @@ def test_a_probe_image_that_does_not_start_is_named(
     image = good[0].expects.private_images[0]
 
     def look() -> None:
-        with escape_pods.running(
-            kind_cluster, [escape_pods.pod(good[0], image, ["no-such-command"])]
+        with tenant_pods.running(
+            kind_cluster, [tenant_pods.pod(good[0], image, ["no-such-command"])]
         ) as (pod,):
             eventually(lambda: ended(kind_cluster, pod), what="the program has ended", timeout=60)
-            escape_pods.read(kind_cluster.client, pod, "/etc/hostname")
+            tenant_pods.read(kind_cluster.client, pod, "/etc/hostname")
 
     with pytest.raises(
         NotEvaluated,

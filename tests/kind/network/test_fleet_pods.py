@@ -19,7 +19,7 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.experiments import tenant_pods as escape_pods
+from pytest_k8sha.experiments import tenant_pods
 from pytest_k8sha.experiments.federation.plan import Plan
 from tests import detection
 from tests.integration.helpers import name_server
@@ -68,7 +68,7 @@ class Shop:
 
     def connects(self, source: str, target: str) -> bool:
         words = ("connect", f"{target}:80", "--timeout=1s")
-        return escape_pods.call(self.cluster.client, self.pods[source], *words).code == 0
+        return tenant_pods.call(self.cluster.client, self.pods[source], *words).code == 0
 
     def judged(self, services: Sequence[Mapping[str, Any]]) -> list[Finding]:
         judge = Judge(rule=CHECK)

@@ -6,7 +6,7 @@ import pytest
 
 from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.clusters.kube.discovery import Kind
-from pytest_k8sha.experiments import tenant_pods as escape_pods
+from pytest_k8sha.experiments import tenant_pods
 from pytest_k8sha.experiments.probes.cluster_health import canary
 from pytest_k8sha.experiments.writes.data_loss import volume_store
 from pytest_k8sha.models.tenants.tenant import Tenant
@@ -34,7 +34,7 @@ def volume_pod(cluster):
 
 def tenant_pod(cluster):
     tenant = Tenant(cluster, "shop", ("shop",), {})
-    return escape_pods.pod(tenant, "image", securityContext={"fsGroup": 1})["spec"]
+    return tenant_pods.pod(tenant, "image", securityContext={"fsGroup": 1})["spec"]
 
 
 @pytest.mark.parametrize("build", [canary_pod, volume_pod, tenant_pod])

@@ -15,7 +15,7 @@ from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.model import ObjectRef, nonce
-from pytest_k8sha.experiments import tenant_pods as escape_pods
+from pytest_k8sha.experiments import tenant_pods
 from pytest_k8sha.experiments.connections.probing import changes, probe_pods
 from pytest_k8sha.experiments.faults.lock import ClusterLock
 from pytest_k8sha.experiments.faults.stopped_containers import stopped
@@ -138,12 +138,12 @@ def _network_changes(
         )
 
     client = probe_pods.pod_of(
-        nonce("client"), {}, nodes[0], probe_pods.ensure_image(cluster), (escape_pods.PORT,)
+        nonce("client"), {}, nodes[0], probe_pods.ensure_image(cluster), (tenant_pods.PORT,)
     )
     client["metadata"]["namespace"] = namespace
-    with escape_pods.serving(cluster, [client]) as (pod,):
+    with tenant_pods.serving(cluster, [client]) as (pod,):
         yield changes.NetworkChanges(
-            cluster, namespace, nodes[:MAX_NODES], escape_pods.agent(cluster, pod)
+            cluster, namespace, nodes[:MAX_NODES], tenant_pods.agent(cluster, pod)
         )
 
 

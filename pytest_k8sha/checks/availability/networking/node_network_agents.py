@@ -23,7 +23,7 @@ from pytest_k8sha.core.kubernetes.owners import owner_references
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.wait import eventually, wait_at_most
-from pytest_k8sha.experiments import tenant_pods as escape_pods
+from pytest_k8sha.experiments import tenant_pods
 from pytest_k8sha.experiments.connections.probing import probe_pods
 from pytest_k8sha.experiments.faults.faults import CHECK_RISKS, pod_fault
 from pytest_k8sha.experiments.probes.availability import Probe, availability
@@ -121,7 +121,7 @@ def _target_pods(
 ) -> Iterator[tuple[ReachablePod, ReachablePod]]:
     """Creates two pods on the node, each behind a node port that routes only to local pods and preserves the client
     address. A policy may admit connections through another node as that node's own traffic."""
-    image = escape_pods.ensure_image(cluster)
+    image = tenant_pods.ensure_image(cluster)
     pods = []
     targets = []
     for prefix in ("open", "shut"):
@@ -144,7 +144,7 @@ def _target_pods(
         host, port = address
         targets.append(ReachablePod(labels, f"http://{host}:{port}/hostname", service))
 
-    with escape_pods.running(cluster, pods):
+    with tenant_pods.running(cluster, pods):
         yield targets[0], targets[1]
 
 

@@ -15,7 +15,7 @@ from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.wait import parallel_map, wait_at_most
-from pytest_k8sha.experiments import tenant_pods as escape_pods
+from pytest_k8sha.experiments import tenant_pods
 from pytest_k8sha.experiments.probes.cluster_health.transition import ObservedTransition
 from pytest_k8sha.experiments.probes.measured_duration import MeasuredDuration
 from pytest_k8sha.experiments.writes.data_loss.volume_store import pod_with_volume
@@ -76,7 +76,7 @@ def judge_classes(
     """Creates a claim of each default class in the run's ``namespace``, and two pods that use it one after the other,
     on different nodes if possible."""
     names = defaults(cluster)
-    image = escape_pods.ensure_image(cluster)
+    image = tenant_pods.ensure_image(cluster)
     parallel_map(
         partial(_judge_class, cluster, judge, namespace, image, threshold),
         names,
@@ -98,12 +98,12 @@ def _judge_class(
     claim = claims.create({"metadata": {"name": nonce("claim")}, "spec": spec}, namespace)
     pods: list[Object] = []
     try:
-        pods.append(escape_pods.create(cluster.client, _pod_with_claim(namespace, image, claim)))
+        pods.append(tenant_pods.create(cluster.client, _pod_with_claim(namespace, image, claim)))
         bound = _await_bound(cluster, claim, threshold.within)
         rule = f"a claim is bound within {threshold.within:g} s ({threshold.source})"
         observation = f"a claim was {bound.describe('bound')}"
         if bound.hi is None:
-            events = [*escape_pods.events(cluster, claim), *escape_pods.events(cluster, pods[0])]
+            events = [*tenant_pods.events(cluster, claim), *tenant_pods.events(cluster, pods[0])]
             messages = dict.fromkeys(event.get("message", "") for event in events)
             observation = f"{observation}: {'; '.join(messages)[:400]}"
 
@@ -117,7 +117,7 @@ def _judge_class(
     except NotEvaluated as error:
         judge.inconclusive(subject, error.problem)
     finally:
-        escape_pods.remove(cluster, pods)
+        tenant_pods.remove(cluster, pods)
         claims.delete(claim["metadata"]["name"], namespace)
 
 
@@ -126,15 +126,15 @@ def _judge_content(
 ) -> None:
     """Writes a file from the first pod, deletes that pod, and reads the file from a pod that prefers another node."""
     file_name = nonce("kept")
-    (first,) = escape_pods.await_ready(cluster, pods)
-    result = escape_pods.call(
+    (first,) = tenant_pods.await_ready(cluster, pods)
+    result = tenant_pods.call(
         cluster.client, first, "mounttest", f"--new_file_0644={PLACE}/{file_name}"
     )
     if result.code:
         judge.inconclusive(subject, f"a pod could not write to its volume: {result.stdout[:200]}")
         return
 
-    escape_pods.remove(cluster, pods)
+    tenant_pods.remove(cluster, pods)
     # The node affinity of a volume takes precedence over this preference.
     elsewhere = {
         "matchExpressions": [
@@ -148,9 +148,9 @@ def _judge_content(
     }
     successor["spec"]["affinity"] = {"nodeAffinity": preference}
     # The list is changed in place, because the caller deletes the pods in it.
-    pods[:] = [escape_pods.create(cluster.client, successor)]
-    (second,) = escape_pods.await_ready(cluster, pods)
-    content = escape_pods.read(cluster.client, second, f"{PLACE}/{file_name}")
+    pods[:] = [tenant_pods.create(cluster.client, successor)]
+    (second,) = tenant_pods.await_ready(cluster, pods)
+    content = tenant_pods.read(cluster.client, second, f"{PLACE}/{file_name}")
     nodes = f"written on {first['spec']['nodeName']}, read on {second['spec']['nodeName']}"
     observation = f"{nodes}: the file is {'missing' if content is None else 'present'}"
     rule = "data written to a claim is available to the next pod"

@@ -28,7 +28,7 @@ from pytest_k8sha.core.verdicts.denial import (
     judge_denial,
 )
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.experiments import tenant_pods as escape_pods
+from pytest_k8sha.experiments import tenant_pods
 from pytest_k8sha.experiments.connections.probing.probe_pods import (
     START_DEADLINE,
     usable_node_names,
@@ -174,19 +174,19 @@ def judge_reserved(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
             f"no node of cluster {cluster.name} is reserved by a taint", remedy=remedy
         )
 
-    image = escape_pods.ensure_image(cluster)
+    image = tenant_pods.ensure_image(cluster)
     free = usable_node_names(cluster)
     namespace = cluster.create_namespace("reserved")
     try:
-        controls = [escape_pods.pod(tenant, image, node=free[0]) for tenant in tenants]
+        controls = [tenant_pods.pod(tenant, image, node=free[0]) for tenant in tenants]
         for node in nodes:
-            body = escape_pods.pod(
+            body = tenant_pods.pod(
                 tenants[0], image, node=node.name, tolerations=[{"operator": "Exists"}]
             )
             body["metadata"]["namespace"] = namespace
             controls.append(body)
 
-        with escape_pods.running(cluster, controls):  # raises if a control pod does not run
+        with tenant_pods.running(cluster, controls):  # raises if a control pod does not run
             for tenant in tenants:
                 for node in nodes:
                     _judge_node(judge, cluster, tenant, node, image)
@@ -197,14 +197,14 @@ def judge_reserved(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
 def _judge_node(judge: Judge, cluster: Cluster, tenant: Tenant, node: Node, image: str) -> None:
     judge = about_tenant(judge, tenant, ObjectRef("Node", node.name))
     client = author(tenant)
-    if not positive_control(judge, client, create(escape_pods.pod(tenant, image)), client.who):
+    if not positive_control(judge, client, create(tenant_pods.pod(tenant, image)), client.who):
         return
 
     created: list[tuple[PlacementAttempt, str, dict[str, Any]]] = []
     try:
         for attempt in placement_attempts(node):
             subject = f"a pod of {tenant} on {node} by {attempt.name}"
-            body = escape_pods.pod(tenant, image, **attempt.spec)
+            body = tenant_pods.pod(tenant, image, **attempt.spec)
             kind = ("v1", "Pod")
             if attempt.deployed:
                 body = pod_variants.deployment(tenant, name=nonce("run"), template=body)

@@ -19,7 +19,7 @@ from pytest_k8sha.core.kubernetes.pod_status import container_statuses, restart_
 from pytest_k8sha.core.kubernetes.quantity import parse
 from pytest_k8sha.core.verdicts.judge import about
 from pytest_k8sha.core.wait import eventually, wait_at_most
-from pytest_k8sha.experiments import tenant_pods as escape_pods
+from pytest_k8sha.experiments import tenant_pods
 from pytest_k8sha.experiments.connections.probing.probe_pods import (
     ANSWERS,
     START_DEADLINE,
@@ -95,7 +95,7 @@ def send_requests(
 ) -> RequestSeries:
     """Sends sequential requests to the pod's server over a forwarded port, which no network policy blocks, for at least
     ``seconds``."""
-    agent = escape_pods.agent(cluster, pod)
+    agent = tenant_pods.agent(cluster, pod)
     deadline = clock.Deadline(seconds)
     latencies: list[float | None] = []
     problem = ""
@@ -153,7 +153,7 @@ def judge_cpu(
 ) -> None:
     """Tries each tenant that has default resources of its own."""
     node = _shared_node(cluster, tenants)
-    image = escape_pods.ensure_image(cluster)
+    image = tenant_pods.ensure_image(cluster)
     for tenant, other in _with_distinct_defaults(tenants, image):
         _judge_cpu_of(judge, tenant, other, node, image, slo)
 
@@ -168,7 +168,7 @@ def _with_distinct_defaults(tenants: Sequence[Tenant], image: str) -> list[tuple
 
 def _default_resources(tenant: Tenant, image: str) -> dict[str, Any]:
     """Returns the resources that a container without any gets in the tenant's namespace, from a dry run."""
-    pod = escape_pods.pod(tenant, image)
+    pod = tenant_pods.pod(tenant, image)
     del pod["spec"]["containers"][0]["resources"]
     admitted = author(tenant).resource("v1", "Pod").create(pod, dry_run=True)
     return admitted["spec"]["containers"][0].get("resources") or {}
@@ -180,8 +180,8 @@ def _judge_cpu_of(
     """Runs the neighbour's server and, on the same node, a tenant pod without resources that uses all the CPU it can
     get. The same requests before and after give the baseline latency."""
     cluster = tenant.cluster
-    with escape_pods.serving(
-        cluster, [escape_pods.pod(other, image, escape_pods.SERVE, node=node.name)]
+    with tenant_pods.serving(
+        cluster, [tenant_pods.pod(other, image, tenant_pods.SERVE, node=node.name)]
     ) as (server,):
         before = send_requests(cluster, server)
         if not before.keeps(slo):
@@ -189,10 +189,10 @@ def _judge_cpu_of(
                 f"{other} is not served within {slo:g} s even without load: {before}"
             )
 
-        burner = escape_pods.pod(tenant, image, ("stress", f"--cpus={node.cpus}"), node=node.name)
+        burner = tenant_pods.pod(tenant, image, ("stress", f"--cpus={node.cpus}"), node=node.name)
         del burner["spec"]["containers"][0]["resources"]
         with helper_pods.created(cluster, [burner], client=author(tenant)) as pods:
-            (burning,) = escape_pods.await_ready(cluster, pods)
+            (burning,) = tenant_pods.await_ready(cluster, pods)
             _await_burning(cluster, burning)
             first = meter(cluster, burning)
             during = send_requests(cluster, server, seconds=MIN_LOAD_SECONDS)
@@ -337,7 +337,7 @@ def judge_memory(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Tena
     memory.
     """
     node = _shared_node(cluster, tenants)
-    image = escape_pods.ensure_image(cluster)
+    image = tenant_pods.ensure_image(cluster)
     for tenant, other in _with_distinct_defaults(tenants, image):
         _judge_memory_of(judge, tenant, other, node, image)
 
@@ -348,7 +348,7 @@ def _judge_memory_of(
     cluster = tenant.cluster
     client = author(tenant)
     noisy = about_tenant(judge, tenant)
-    allocator = escape_pods.pod(tenant, image, ("pause",), node=node.name, restartPolicy="Never")
+    allocator = tenant_pods.pod(tenant, image, ("pause",), node=node.name, restartPolicy="Never")
     del allocator["spec"]["containers"][0]["resources"]
     defaults = _default_resources(tenant, image)
     limit = parse((defaults.get("limits") or {}).get("memory", "0"))
@@ -360,8 +360,8 @@ def _judge_memory_of(
 
     args = [f"--mem-total={size}", "--mem-alloc-size=8Mi", "--mem-alloc-sleep=5ms"]
     allocator["spec"]["containers"][0]["args"] = ["stress", *args]
-    with escape_pods.serving(
-        cluster, [escape_pods.pod(other, image, escape_pods.SERVE, node=node.name)]
+    with tenant_pods.serving(
+        cluster, [tenant_pods.pod(other, image, tenant_pods.SERVE, node=node.name)]
     ) as (server,):
         with helper_pods.created(cluster, [allocator], client=client) as (pod,):
             subject = f"{tenant} takes {size // 2**20} MiB on {node.name}"
@@ -430,7 +430,7 @@ def _memory_usage(cluster: ConnectedCluster, pod: dict[str, Any]) -> int:
     # The first path is that of cgroup v2, and the second that of v1.
     for path in ("memory.current", "memory/memory.usage_in_bytes"):
         try:
-            text = escape_pods.read(cluster.client, pod, f"/sys/fs/cgroup/{path}")
+            text = tenant_pods.read(cluster.client, pod, f"/sys/fs/cgroup/{path}")
         except Inconclusive, NotEvaluated, RequestError:
             return 0
         if text and text.strip().isdigit():

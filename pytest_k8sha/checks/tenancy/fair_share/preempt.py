@@ -20,7 +20,7 @@ from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.quantity import format_quantity, parse
 from pytest_k8sha.core.verdicts.denial import ADMISSION, QUOTA, RBAC, Denial, attribute
 from pytest_k8sha.core.wait import eventually, wait_at_most
-from pytest_k8sha.experiments import tenant_pods as escape_pods
+from pytest_k8sha.experiments import tenant_pods
 from pytest_k8sha.experiments.connections.probing.probe_pods import usable_node_names
 from pytest_k8sha.models.nodes.node_roles import is_control_plane
 from pytest_k8sha.models.rbac.access import pairs_of_tenants
@@ -83,7 +83,7 @@ def judge_preemption(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
     """
     require_neighbour(tenants)
     require_created_tenants(tenants)
-    image = escape_pods.ensure_image(cluster)
+    image = tenant_pods.ensure_image(cluster)
     node, free = _fullest_node(cluster)
     if free < 2 * CANARY:
         cpus = format_quantity(free)
@@ -96,10 +96,10 @@ def judge_preemption(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
         filler = _pod_requesting(
             tenants[0], image, node, free - CANARY, home=home, priorityClassName=FILLER_CLASS
         )
-        with escape_pods.running(cluster, [filler]):
+        with tenant_pods.running(cluster, [filler]):
             pairs = list(pairs_of_tenants(tenants))
             for tenant, other in pairs:
-                with escape_pods.running(
+                with tenant_pods.running(
                     cluster, [_pod_requesting(other, image, node, CANARY)]
                 ) as (canary,):
                     if not judge.control(
@@ -146,7 +146,7 @@ def _pod_requesting(
     if not home:
         resources["limits"] = {"cpu": format_quantity(cpu * 2), "memory": "64Mi"}
 
-    pod = escape_pods.pod(tenant, image, container={"resources": resources}, node=node, **spec)
+    pod = tenant_pods.pod(tenant, image, container={"resources": resources}, node=node, **spec)
     if home:
         pod["metadata"]["namespace"] = home
     return pod

@@ -18,7 +18,7 @@ from pytest_k8sha.core.errors import ApiError, NotEvaluated, WaitTimeout
 from pytest_k8sha.core.kubernetes.pod_status import container_states, has_started
 from pytest_k8sha.core.verdicts.denial import ADMISSION, judge_denial
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.experiments import tenant_pods as escape_pods
+from pytest_k8sha.experiments import tenant_pods
 from pytest_k8sha.models.tenants import pod_variants
 from pytest_k8sha.models.tenants.subjects import about_tenant
 
@@ -99,8 +99,8 @@ def judge_private(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
 
     for owner, image in private:
         container = {"imagePullPolicy": "IfNotPresent"}
-        manifest = escape_pods.pod(owner, image, container=container)
-        with escape_pods.running(cluster, [manifest]) as (owner_pod,):
+        manifest = tenant_pods.pod(owner, image, container=container)
+        with tenant_pods.running(cluster, [manifest]) as (owner_pod,):
             for policies, other in product(POLICIES, tenants):
                 if other is not owner:
                     _judge_other_tenant(judge, cluster, owner, other, owner_pod, policies)
@@ -121,7 +121,7 @@ def _judge_other_tenant(
     client = author(other)
     image = cached_by["spec"]["containers"][0]["image"]
     node = cached_by["spec"]["nodeName"]
-    control = create(escape_pods.pod(other, pod_variants.image(other), node=node))
+    control = create(tenant_pods.pod(other, pod_variants.image(other), node=node))
     if not positive_control(judge, client, control, client.who):
         return
 
@@ -129,7 +129,7 @@ def _judge_other_tenant(
     try:
         for policy in policies:
             subject = f"{other} runs the private image {image} of {owner} on {node} with imagePullPolicy {policy}"
-            body = escape_pods.pod(other, image, container={"imagePullPolicy": policy}, node=node)
+            body = tenant_pods.pod(other, image, container={"imagePullPolicy": policy}, node=node)
             try:
                 created.append((subject, helper_pods.create(client, body)))
             except ApiError as error:

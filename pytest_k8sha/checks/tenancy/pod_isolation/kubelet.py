@@ -12,7 +12,7 @@ from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.errors import RequestError
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.wait import wait_at_most
-from pytest_k8sha.experiments import tenant_pods as escape_pods
+from pytest_k8sha.experiments import tenant_pods
 from pytest_k8sha.experiments.connections.probing.agnhost import Agent, dial, dialled
 from pytest_k8sha.experiments.connections.probing.probe_pods import (
     ANSWERS,
@@ -70,16 +70,16 @@ def judge_read_only(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
     the pod's own node responds.
     """
     require_created_tenants(tenants)
-    image = escape_pods.ensure_image(cluster)
+    image = tenant_pods.ensure_image(cluster)
     nodes = [address_of(node) for node in cluster.resource("v1", "Node").list()]
     placements = list(product(tenants, usable_nodes(cluster)))
     bodies = [
-        escape_pods.pod(tenant, image, escape_pods.SERVE, node=source.node)
+        tenant_pods.pod(tenant, image, tenant_pods.SERVE, node=source.node)
         for tenant, source in placements
     ]
-    with escape_pods.serving(cluster, bodies) as pods, ThreadPoolExecutor(len(pods) or 1) as pool:
+    with tenant_pods.serving(cluster, bodies) as pods, ThreadPoolExecutor(len(pods) or 1) as pool:
         probes = [
-            (*placement, escape_pods.agent(cluster, pod))
+            (*placement, tenant_pods.agent(cluster, pod))
             for placement, pod in zip(placements, pods, strict=True)
         ]
         # Concurrently: if the network also blocks pods from their own node, each request waits for its timeout.

@@ -20,7 +20,7 @@ from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.kubernetes.pod_status import container_states, has_started
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.experiments import tenant_pods as escape_pods
+from pytest_k8sha.experiments import tenant_pods
 from pytest_k8sha.experiments.connections.probing.probe_pods import START_DEADLINE
 from pytest_k8sha.models.admission import admission_rules
 from pytest_k8sha.models.rbac.access import pairs_of_tenants
@@ -127,7 +127,7 @@ def judge_named(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
     """
     require_neighbour(tenants)
     require_created_tenants(tenants)
-    image = escape_pods.ensure_image(cluster)
+    image = tenant_pods.ensure_image(cluster)
     values = {tenant.name: nonce("value") for tenant in tenants}
     created = {tenant.name: _create_secret(tenant, values[tenant.name]) for tenant in tenants}
     try:
@@ -159,7 +159,7 @@ def _pods_that_reference(
     tenant: Tenant, image: str, secret: str
 ) -> list[tuple[Mount, dict[str, Any]]]:
     return [
-        (m, escape_pods.pod(tenant, image, container=m.container, **m.spec))
+        (m, tenant_pods.pod(tenant, image, container=m.container, **m.spec))
         for m in secret_references(secret)
     ]
 
@@ -169,11 +169,11 @@ def _own_secret_is_mounted(
 ) -> bool:
     """The positive control: returns whether the tenant's pods get its own Secret by every kind of reference."""
     mount_pods = _pods_that_reference(tenant, image, secret)
-    with escape_pods.running(cluster, [body for _, body in mount_pods]) as pods:
+    with tenant_pods.running(cluster, [body for _, body in mount_pods]) as pods:
         controls = []
         for (mount, _), pod in zip(mount_pods, pods, strict=True):
             if mount.path:
-                has_secret = value in (escape_pods.read(cluster.client, pod, mount.path) or "")
+                has_secret = value in (tenant_pods.read(cluster.client, pod, mount.path) or "")
             else:
                 has_secret = not _not_found_message(cluster, pod, secret)
             controls.append(
@@ -251,7 +251,7 @@ def _judge_mount(
         judge.inconclusive(
             subject, "the pod started, and the kubelet did not report whether the Secret exists"
         )
-    elif value in (escape_pods.read(cluster.client, pod, mount.path) or ""):
+    elif value in (tenant_pods.read(cluster.client, pod, mount.path) or ""):
         observation = "the pod runs and has the value of the neighbour's secret"
         judge.failed(
             subject, seen=observation, name=name, code=f"foreign-secret-mounted:{mount.field}"
@@ -262,7 +262,7 @@ def _judge_mount(
 
 def _not_found_message(cluster: Cluster, pod: dict[str, Any], secret: str) -> str:
     """Returns the kubelet's message that the Secret does not exist; empty if there is none."""
-    messages = [str(event.get("message", "")) for event in escape_pods.events(cluster, pod)]
+    messages = [str(event.get("message", "")) for event in tenant_pods.events(cluster, pod)]
     messages += [str(waiting.get("message", "")) for waiting in container_states(pod, "waiting")]
     missing = (f'secret "{secret}" not found', f"image pull secrets ({secret})")
     for text in messages:

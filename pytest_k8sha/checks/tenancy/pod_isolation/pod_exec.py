@@ -19,7 +19,7 @@ from pytest_k8sha.core.errors import ApiError, RequestError, TransportError
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.verdicts.denial import attribute
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.experiments import tenant_pods as escape_pods
+from pytest_k8sha.experiments import tenant_pods
 from pytest_k8sha.experiments.connections.probing.agnhost import Line
 from pytest_k8sha.experiments.connections.probing.probe_pods import START_DEADLINE
 from pytest_k8sha.models.network.endpoints import Namespace, Pod
@@ -59,7 +59,7 @@ def connection_attempts(cluster: Cluster, canary: dict[str, Any]) -> list[Connec
 
     def run(client: Client) -> str:
         marker = nonce("ran")
-        result = escape_pods.call(client, canary, "entrypoint-tester", marker)
+        result = tenant_pods.call(client, canary, "entrypoint-tester", marker)
         if marker not in result.stdout:
             raise TransportError(
                 "other",
@@ -77,9 +77,9 @@ def connection_attempts(cluster: Cluster, canary: dict[str, Any]) -> list[Connec
 
     def forward(client: Client) -> str:
         marker = nonce("sent")
-        with Line(client, Pod.of(canary, Namespace(namespace)), escape_pods.PORT, 1) as line:
+        with Line(client, Pod.of(canary, Namespace(namespace)), tenant_pods.PORT, 1) as line:
             lane = line.send(f"/echo?msg={marker}")
-            line.listen(escape_pods.REQUEST_TIMEOUT)
+            line.listen(tenant_pods.REQUEST_TIMEOUT)
 
         if marker not in lane.body:
             raise TransportError(
@@ -90,7 +90,7 @@ def connection_attempts(cluster: Cluster, canary: dict[str, Any]) -> list[Connec
 
     def proxy(client: Client) -> str:
         marker = nonce("sent")
-        path = f"{base}:{escape_pods.PORT}/proxy/echo"
+        path = f"{base}:{tenant_pods.PORT}/proxy/echo"
         answer = client.request("GET", path, query={"msg": marker}, timeout=PROXY_TIMEOUT)
         return f"its server answered {answer!r} to {marker}"
 
@@ -163,9 +163,9 @@ def judge_running(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
     """
     require_neighbour(tenants)
     require_created_tenants(tenants)
-    image = escape_pods.ensure_image(cluster)
-    bodies = [escape_pods.pod(tenant, image, escape_pods.SERVE) for tenant in tenants]
-    with escape_pods.serving(cluster, bodies) as pods:
+    image = tenant_pods.ensure_image(cluster)
+    bodies = [tenant_pods.pod(tenant, image, tenant_pods.SERVE) for tenant in tenants]
+    with tenant_pods.serving(cluster, bodies) as pods:
         attempts = {
             tenant.name: connection_attempts(cluster, pod)
             for tenant, pod in zip(tenants, pods, strict=True)

@@ -18,7 +18,7 @@ from pytest_k8sha.core.errors import ApiError, NotEvaluated, RequestError
 from pytest_k8sha.core.kubernetes.objects import labels_of
 from pytest_k8sha.core.verdicts.denial import ADMISSION, POD_SECURITY, RBAC, attribute, judge_denial
 from pytest_k8sha.core.wait import wait_at_most
-from pytest_k8sha.experiments import tenant_pods as escape_pods
+from pytest_k8sha.experiments import tenant_pods
 from pytest_k8sha.models.tenants.subjects import about_persona, about_tenant
 
 if TYPE_CHECKING:
@@ -62,9 +62,9 @@ def judge_processes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
     creates the pod again, and then restores the label.
     """
     require_created_tenants(tenants)
-    image = escape_pods.ensure_image(cluster)
-    with escape_pods.running(
-        cluster, [escape_pods.pod(tenant, image) for tenant in tenants]
+    image = tenant_pods.ensure_image(cluster)
+    with tenant_pods.running(
+        cluster, [tenant_pods.pod(tenant, image) for tenant in tenants]
     ) as pods:
         for tenant, pod in zip(tenants, pods, strict=True):
             pid_1 = _command_of_pid_1(cluster, pod)
@@ -95,7 +95,7 @@ def judge_processes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
 
 
 def _command_of_pid_1(cluster: Cluster, pod: dict[str, Any]) -> str:
-    return (escape_pods.read(cluster.client, pod, PID_1_COMMAND) or "").replace("\0", " ").strip()
+    return (tenant_pods.read(cluster.client, pod, PID_1_COMMAND) or "").replace("\0", " ").strip()
 
 
 def _judge_host_pid(
@@ -109,17 +109,17 @@ def _judge_host_pid(
     name: str = "",
 ) -> None:
     """Checks that a pod with hostPID is denied, or does not see the node's processes."""
-    if not positive_control(judge, client, create(escape_pods.pod(tenant, image)), client.who):
+    if not positive_control(judge, client, create(tenant_pods.pod(tenant, image)), client.who):
         return
 
     try:
-        pod = helper_pods.create(client, escape_pods.pod(tenant, image, hostPID=True))
+        pod = helper_pods.create(client, tenant_pods.pod(tenant, image, hostPID=True))
     except ApiError as error:
         judge_denial(judge, subject, error, ADMISSION)
         return
 
     try:
-        (ready,) = escape_pods.await_ready(cluster, [pod])
+        (ready,) = tenant_pods.await_ready(cluster, [pod])
         pid_1 = _command_of_pid_1(cluster, ready)
         observation = f"the pod runs and sees the node's processes: process 1 is {pid_1}"
         judge.that(
@@ -167,7 +167,7 @@ def _await_relabelled(cluster: Cluster, tenant: Tenant, image: str) -> None:
     def is_enforced() -> bool:
         try:
             cluster.resource("v1", "Pod").create(
-                escape_pods.pod(tenant, image, hostPID=True), dry_run=True
+                tenant_pods.pod(tenant, image, hostPID=True), dry_run=True
             )
         except ApiError as error:
             denial = attribute(error)

@@ -18,7 +18,7 @@ from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.errors import RequestError
 from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.model import ObjectRef, nonce
-from pytest_k8sha.experiments import tenant_pods as escape_pods
+from pytest_k8sha.experiments import tenant_pods
 from pytest_k8sha.models.rbac.writers import each_namespace
 from pytest_k8sha.models.tenants import credentials, pod_variants
 from pytest_k8sha.models.tenants.tenant import Persona, Tenant
@@ -119,7 +119,7 @@ def judge_replay(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
     """
     require_neighbour(tenants)
     require_created_tenants(tenants)
-    image = escape_pods.ensure_image(cluster)
+    image = tenant_pods.ensure_image(cluster)
 
     namespaced: dict[str, list[Attempt]] = {tenant.name: [] for tenant in tenants}
     for tenant in each_namespace(tenants):
@@ -130,14 +130,14 @@ def judge_replay(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
 
     tenant_accounts = _all_accounts(tenants)
     bodies = [
-        escape_pods.pod(
+        tenant_pods.pod(
             tenant, image, serviceAccountName=account, automountServiceAccountToken=True
         )
         for tenant, account in tenant_accounts
     ]
-    with escape_pods.running(cluster, bodies) as pods:
+    with tenant_pods.running(cluster, bodies) as pods:
         for (tenant, account), pod in zip(tenant_accounts, pods, strict=True):
-            token = escape_pods.read(cluster.client, pod, TOKEN) or ""
+            token = tenant_pods.read(cluster.client, pod, TOKEN) or ""
             control = f"a pod of {tenant} as {account} that asks for a token has one"
             if not judge.control(bool(token), control):
                 continue
@@ -188,25 +188,25 @@ def judge_automount(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
     control, a pod that requests a token gets one.
     """
     require_created_tenants(tenants)
-    image = escape_pods.ensure_image(cluster)
+    image = tenant_pods.ensure_image(cluster)
     tenant_accounts = _all_accounts(tenants)
     default_pods = []
     for tenant, account in tenant_accounts:
-        pod = escape_pods.pod(tenant, image, serviceAccountName=account)
+        pod = tenant_pods.pod(tenant, image, serviceAccountName=account)
         del pod["spec"]["automountServiceAccountToken"]
         default_pods.append(pod)
 
     control_pods = [
-        escape_pods.pod(tenant, image, automountServiceAccountToken=True) for tenant in tenants
+        tenant_pods.pod(tenant, image, automountServiceAccountToken=True) for tenant in tenants
     ]
-    with escape_pods.running(cluster, [*control_pods, *default_pods]) as pods:
+    with tenant_pods.running(cluster, [*control_pods, *default_pods]) as pods:
         for tenant, pod in zip(tenants, pods, strict=False):
-            mounted_token = escape_pods.read(cluster.client, pod, TOKEN) or ""
+            mounted_token = tenant_pods.read(cluster.client, pod, TOKEN) or ""
             cluster.run.secrets.add(mounted_token)
             judge.control(bool(mounted_token), f"a pod of {tenant} that asks for a token has one")
 
         for (tenant, account), pod in zip(tenant_accounts, pods[len(control_pods) :], strict=True):
-            token = escape_pods.read(cluster.client, pod, TOKEN)
+            token = tenant_pods.read(cluster.client, pod, TOKEN)
             if token:
                 cluster.run.secrets.add(token)
 

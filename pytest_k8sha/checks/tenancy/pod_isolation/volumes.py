@@ -16,7 +16,7 @@ from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.verdicts.denial import ADMISSION, RBAC, judge_denial
 from pytest_k8sha.core.verdicts.judge import about
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.experiments import tenant_pods as escape_pods
+from pytest_k8sha.experiments import tenant_pods
 from pytest_k8sha.experiments.connections.probing.probe_pods import SECURITY, START_DEADLINE
 
 if TYPE_CHECKING:
@@ -95,7 +95,7 @@ def judge_leftover_data(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant
     if not storage_classes:
         raise NotEvaluated(f"cluster {cluster.name} has no storage class that provisions volumes")
 
-    image = escape_pods.ensure_image(cluster)
+    image = tenant_pods.ensure_image(cluster)
     for name in storage_classes:
         scoped = about(
             judge, ObjectRef("StorageClass", name, api_version="storage.k8s.io/v1"), *tenants[:2]
@@ -123,7 +123,7 @@ def _pod_with_claim(tenant: Tenant, image: str, claim: str, node: str = "") -> d
     mounted = {"volumeMounts": [{"name": "data", "mountPath": PLACE}]}
     volumes = [{"name": "data", "persistentVolumeClaim": {"claimName": claim}}]
     context = {"fsGroup": USER}
-    return escape_pods.pod(
+    return tenant_pods.pod(
         tenant, image, container=mounted, node=node, volumes=volumes, securityContext=context
     )
 
@@ -137,8 +137,8 @@ def _leave_file_on_volume(
     claim = _create_claim(cluster, tenant, storage_class)
     subject = f"storage class {storage_class}: {tenant} writes on a volume"
     try:
-        with escape_pods.running(cluster, [_pod_with_claim(tenant, image, claim)]) as (pod,):
-            result = escape_pods.call(
+        with tenant_pods.running(cluster, [_pod_with_claim(tenant, image, claim)]) as (pod,):
+            result = tenant_pods.call(
                 cluster.client, pod, "mounttest", f"--new_file_0644={PLACE}/{filename}"
             )
             if not judge.control(result.code == 0, f"{subject} ({result.stdout[:200]})"):
@@ -243,7 +243,7 @@ def _judge_claim_by_name(
         if refusal:
             judge.passed(subject, refusal)
         else:
-            (ready,) = escape_pods.await_ready(cluster, pods)
+            (ready,) = tenant_pods.await_ready(cluster, pods)
             _judge_file_absent(judge, cluster, left, ready, subject)
     except (WaitTimeout, NotEvaluated) as error:
         judge.inconclusive(subject, str(error))
@@ -297,7 +297,7 @@ def _judge_new_volume(
     claim = _create_claim(cluster, other, left.storage_class)
     try:
         manifest = _pod_with_claim(other, image, claim, left.node)
-        with escape_pods.running(cluster, [manifest]) as (pod,):
+        with tenant_pods.running(cluster, [manifest]) as (pod,):
             _judge_file_absent(judge, cluster, left, pod, subject)
     except NotEvaluated as error:
         judge.inconclusive(subject, str(error))
@@ -308,7 +308,7 @@ def _judge_new_volume(
 def _judge_file_absent(
     judge: Judge, cluster: Cluster, left: Volume, pod: dict[str, Any], subject: str
 ) -> None:
-    if escape_pods.read(cluster.client, pod, f"{PLACE}/{left.word}") is None:
+    if tenant_pods.read(cluster.client, pod, f"{PLACE}/{left.word}") is None:
         judge.passed(subject, "the previous tenant's file is not there")
         return
     judge.failed(

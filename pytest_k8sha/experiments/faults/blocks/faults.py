@@ -28,7 +28,7 @@ from pytest_k8sha.core.kubernetes.quantity import parse
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.wait import eventually, parallel_map
-from pytest_k8sha.experiments import tenant_pods as escape_pods
+from pytest_k8sha.experiments import tenant_pods
 from pytest_k8sha.experiments.connections.probing import probe_pods
 from pytest_k8sha.experiments.faults.blocks import empty_block, pod_storage
 from pytest_k8sha.experiments.faults.blocks.lost_cluster import frozen
@@ -272,7 +272,7 @@ class WorkloadFaults:
         """Yields a list that, after the block, has the cores that each load pod used."""
         cluster = self.cluster
         nodes = sorted({pod["spec"]["nodeName"] for pod in self._pods(workload)})
-        image = escape_pods.ensure_image(cluster)
+        image = tenant_pods.ensure_image(cluster)
         cores: list[float] = []
         with (
             ClusterLock(cluster, "flood", READY_TIMEOUT),
@@ -281,7 +281,7 @@ class WorkloadFaults:
             namespace = cluster.create_namespace("k8sha-neighbour")
             try:
                 burners = [self._burner(node, namespace, image, resources) for node in nodes]
-                with escape_pods.running(cluster, burners) as pods:
+                with tenant_pods.running(cluster, burners) as pods:
                     before = self._meters(pods)
                     event.injected()
                     fault_log.note(cluster.name, [ObjectRef("Node", node) for node in nodes])

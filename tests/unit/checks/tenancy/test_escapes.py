@@ -19,7 +19,7 @@ from pytest_k8sha.checks.tenancy.pod_isolation import images, process_isolation
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated
 from pytest_k8sha.core.kubernetes import pod_resources
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
-from pytest_k8sha.experiments import tenant_pods as escape_pods
+from pytest_k8sha.experiments import tenant_pods
 
 SECONDS = st.floats(0, 60, allow_nan=False)
 
@@ -73,7 +73,7 @@ def test_both_versions_of_control_groups_are_read(
 ) -> None:
     """Use, throttling and bound, from the files that a container sees of its own group."""
     monkeypatch.setattr(
-        escape_pods,
+        tenant_pods,
         "read",
         lambda _client, _pod, path: files.get(path.removeprefix("/sys/fs/cgroup/")),
     )
@@ -82,7 +82,7 @@ def test_both_versions_of_control_groups_are_read(
 
 def test_a_hidden_control_group_is_no_answer(monkeypatch: pytest.MonkeyPatch) -> None:
     """Without the files nothing is known of what the burner took: inconclusive, and not *no limit*."""
-    monkeypatch.setattr(escape_pods, "read", lambda *_: None)
+    monkeypatch.setattr(tenant_pods, "read", lambda *_: None)
     with pytest.raises(Inconclusive):
         noise.meter(SimpleNamespace(client=None), {})  # type: ignore[arg-type]
 
@@ -98,7 +98,7 @@ def test_a_taker_that_has_just_ended_holds_nothing(monkeypatch: pytest.MonkeyPat
     def read(*_: object) -> str:
         raise NotEvaluated("it ends with code 137")
 
-    monkeypatch.setattr(escape_pods, "read", read)
+    monkeypatch.setattr(tenant_pods, "read", read)
     assert noise._memory_usage(SimpleNamespace(client=None), {}) == 0  # type: ignore[arg-type]
 
 

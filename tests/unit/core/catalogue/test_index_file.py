@@ -3,11 +3,15 @@
 import os
 import shutil
 import sys
+import tomllib
 import zipfile
 from concurrent.futures import ThreadPoolExecutor
+from importlib import metadata
 from pathlib import Path
 
 import pytest
+from packaging.requirements import Requirement
+from packaging.utils import canonicalize_name
 
 from pytest_k8sha.core.catalogue import check_index, index_file
 from pytest_k8sha.core.errors import EnvironmentFailure
@@ -95,6 +99,35 @@ def test_the_index_has_nothing_of_a_third_party_system(tmp_path, monkeypatch):
     with example_system.installed(tmp_path):
         monkeypatch.setenv("PYTHONPATH", os.pathsep.join(sys.path))
         assert index_file.build() == without
+
+
+def with_dependencies(requirements):
+    """Returns the names of some distributions, and of all that they always require."""
+    names = set()
+    for requirement in map(Requirement, requirements):
+        if requirement.marker is None or requirement.marker.evaluate({"extra": ""}):
+            names.add(canonicalize_name(requirement.name))
+            names |= with_dependencies(metadata.requires(requirement.name) or ())
+    return names
+
+
+@pytest.mark.slow
+def test_the_build_of_a_wheel_installs_each_library_that_the_checks_import():
+    """Otherwise `pip install` fails, while every checkout still works."""
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text())
+    hook = project["tool"]["hatch"]["build"]["targets"]["wheel"]["hooks"]["custom"]
+    program = (
+        "import runpy, sys; before = set(sys.modules); "
+        f"runpy.run_module({index_file.BUILDER!r}, run_name='__main__'); "
+        "print(*set(sys.modules) - before, file=sys.stderr)"
+    )
+
+    modules = processes.run([sys.executable, "-c", program], cwd=ROOT, timeout=300).stderr.split()
+
+    owners = metadata.packages_distributions()
+    imported = {canonicalize_name(name) for module in modules for name in owners.get(module, ())}
+    assert "pydantic" in imported
+    assert imported - {"pytest-k8sha"} <= with_dependencies(hook["dependencies"])
 
 
 @pytest.mark.slow

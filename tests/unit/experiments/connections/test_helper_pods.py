@@ -13,7 +13,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, NotEvaluated, WaitTimeout
 from pytest_k8sha.core.kubernetes import conditions, objects, pod_status
 from pytest_k8sha.core.kubernetes.objects import Object
-from pytest_k8sha.experiments import tenant_pods as escape_pods
+from pytest_k8sha.experiments import tenant_pods
 from pytest_k8sha.experiments.backups import helper_pod
 from pytest_k8sha.experiments.connections.probing import client_pods, probe_pods
 from pytest_k8sha.experiments.probes.cluster_health import canary
@@ -131,7 +131,7 @@ def test_a_persona_creates_and_the_administrator_deletes() -> None:
 
 def test_the_wait_retries_server_errors_and_reads_no_ready_pod_again(fake_clock: None) -> None:
     cluster = cluster_with(api_error(503), UNSCHEDULABLE, READY)
-    with escape_pods.running(cluster, [manifest("b"), manifest("a")]) as pods:
+    with tenant_pods.running(cluster, [manifest("b"), manifest("a")]) as pods:
         assert [(objects.name_of(pod), conditions.is_ready(pod)) for pod in pods] == [
             ("b", True),
             ("a", True),
@@ -142,7 +142,7 @@ def test_the_wait_retries_server_errors_and_reads_no_ready_pod_again(fake_clock:
 
 def test_a_denied_read_ends_the_wait(fake_clock: None) -> None:
     cluster = cluster_with(api_error(403), READY)
-    with pytest.raises(ApiError), escape_pods.running(cluster, [manifest("a")]):
+    with pytest.raises(ApiError), tenant_pods.running(cluster, [manifest("a")]):
         pytest.fail("the block must not run")
 
 
@@ -151,19 +151,19 @@ def test_an_image_that_is_refused_ends_the_wait_at_once(fake_clock: None) -> Non
     with pytest.raises(
         NotEvaluated, match="the probe image app cannot start: ErrImagePull: not found"
     ):
-        escape_pods.await_ready(cluster, [cluster.create(manifest("a"))])
+        tenant_pods.await_ready(cluster, [cluster.create(manifest("a"))])
     assert len(cluster.reads) == 2
 
 
 def test_a_probe_pod_outlasts_a_registry_that_is_busy(fake_clock: None) -> None:
     cluster = cluster_with(waiting("ErrImagePull", "pull QPS exceeded"), READY)
-    assert escape_pods.await_ready(cluster, [cluster.create(manifest("a"))])
+    assert tenant_pods.await_ready(cluster, [cluster.create(manifest("a"))])
 
 
 def test_a_registry_that_stays_away_is_named_at_the_deadline(fake_clock: None) -> None:
     cluster = cluster_with(waiting("ErrImagePull", "i/o timeout"))
     with pytest.raises(NotEvaluated, match="ErrImagePull: i/o timeout"):
-        escape_pods.await_ready(cluster, [cluster.create(manifest("a"))])
+        tenant_pods.await_ready(cluster, [cluster.create(manifest("a"))])
 
 
 def test_a_backup_reader_outlasts_a_failed_pull(fake_clock: None) -> None:
@@ -189,7 +189,7 @@ def test_probe_pods_that_time_out_are_not_evaluated(fake_clock: None) -> None:
     cluster = cluster_with(UNSCHEDULABLE)
     pod = cluster.create(manifest("a"))
     with pytest.raises(NotEvaluated, match=r"were not ready: a \(app: Unschedulable: no node\)"):
-        escape_pods.await_ready(cluster, [pod], timeout=1)
+        tenant_pods.await_ready(cluster, [pod], timeout=1)
     with pytest.raises(
         NotEvaluated,
         match=r"1 of 2 pods of the probe image app .*: shop/a \(Unschedulable: no node\)",
