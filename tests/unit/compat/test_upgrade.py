@@ -147,3 +147,14 @@ def test_an_id_of_an_earlier_report_is_accepted(folder: Path, tmp_path: Path) ->
     reword(now.results)
     ((offender, _),) = exceptions.apply(now, exceptions.read(path), today=TODAY).accepted
     assert (offender.name, offender.code) == ("Deployment shop/web", "replicas-colocated:node")
+
+
+def test_another_text_alone_makes_no_problem_of_the_history_worse(folder: Path) -> None:
+    """Both releases have the same version, no cause codes, and their own words for a missing probe."""
+    records = [str(unpack(f"record-{commit}.jsonl", folder)) for commit in ("b78736c", "04b5516")]
+
+    history = json.loads(CliRunner().invoke(app, ["history", *records, "--json"]).stdout)
+
+    states = {problem["id"]: problem["state"] for problem in history["open"]}
+    missing_probe = "191a2db2"
+    assert states[missing_probe] == "open"
