@@ -151,12 +151,12 @@ def test_another_word_that_selects_nothing_gives_a_warning(inner, expression, wa
     assert result.stdout.str().count("PytestWarning") == warnings
 
 
-def test_an_earlier_name_of_a_check_is_not_misspelt(inner):
+def test_an_earlier_name_of_a_check_does_not_silently_select_nothing(inner):
     restore = str(bundled("suites", "restore"))
 
     result = inner.run(restore, "--co", "-W", "error::pytest.PytestWarning", "-k", "is_no_stump")
 
-    assert result.ret == pytest.ExitCode.OK
+    assert result.ret == pytest.ExitCode.USAGE_ERROR
 
 
 def test_a_misspelt_check_id_runs_no_test_under_xdist(inner):

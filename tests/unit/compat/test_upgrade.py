@@ -153,7 +153,8 @@ def test_another_text_alone_makes_no_problem_of_the_history_worse(folder: Path) 
     """Both releases have the same version, no cause codes, and their own words for a missing probe."""
     records = [str(unpack(f"record-{commit}.jsonl", folder)) for commit in ("b78736c", "04b5516")]
 
-    history = json.loads(CliRunner().invoke(app, ["history", *records, "--json"]).stdout)
+    arguments = ["history", *records, "--json", "--out", str(folder / "history")]
+    history = json.loads(CliRunner().invoke(app, arguments).stdout)
 
     states = {problem["id"]: problem["state"] for problem in history["open"]}
     missing_probe = "191a2db2"
