@@ -1,9 +1,4 @@
-"""The address of an API server and the credentials for it: the ``cluster`` and the ``user`` of a kubeconfig.
-
-For example::
-
-    access = Access.from_secret(guest.cluster, guest.namespace, "admin-kubeconfig", "config")
-"""
+"""The address of an API server and the credentials for it, which can be combined with those of another server."""
 
 from __future__ import annotations
 
@@ -41,9 +36,11 @@ _CERTIFICATE_KEYS = frozenset(
 
 @dataclass(frozen=True)
 class Access:
-    """The address of an API server and the credentials for it: the ``cluster`` and the ``user`` of a kubeconfig::
+    """The address of an API server and the credentials for it: the ``cluster`` and the ``user`` of a kubeconfig.
 
-    access = Access.from_secret(guest.cluster, guest.namespace, "admin-kubeconfig", "config")
+    For example::
+
+        access = Access.from_secret(guest.cluster, guest.namespace, "admin-kubeconfig", "config")
     """
 
     server: Mapping[str, Any] = field(repr=False)
