@@ -87,8 +87,6 @@ class GuestModel(ABC):
 
         from contextlib import nullcontext
 
-        from pytest_k8sha.extension import Access, GuestModel
-
         class Hosted(GuestModel):
             name = "hosted"
             kind = ("hosted.example.com", "ControlPlane")
