@@ -384,6 +384,7 @@ def _narrowed(
             now.setdefault(key, []).append(new.claim)
 
     matches = {}
+    uncovered = set()
     for new in unmatched:
         key = new.check, new.cluster, new.claim.holder
         claims = narrowing.covering(new.claim, list(before.get(key, ())), now[key])
@@ -391,7 +392,11 @@ def _narrowed(
             matches[new.id] = sorted(
                 dict.fromkeys(before[key][claim] for claim in claims), key=lambda old: old.since
             )
-    return matches
+        else:
+            uncovered.add(new.id)
+
+    # Findings that differ only in their sources share an id. It is new if one of them is.
+    return {id_: covering for id_, covering in matches.items() if id_ not in uncovered}
 
 
 def _names(offender: Offender) -> list[str]:

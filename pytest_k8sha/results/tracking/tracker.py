@@ -121,7 +121,8 @@ class Changes:
         self.evaluation = Evaluation(model)
         self._model = model
         self._known = known
-        self._current = index(offenders(model) if findings is None else findings)
+        self._findings = list(offenders(model) if findings is None else findings)
+        self._current = index(self._findings)
         self._earlier = {e.finding.id: e for e in known.findings if not e.finding.accepted}
         self._counts = overflow_of(self.evaluation.results)
 
@@ -140,7 +141,7 @@ class Changes:
     # --- the findings of the run --------------------------------------------------------------------------------------
 
     def _match(self) -> dict[str, list[Offender]]:
-        current = self._current.values()
+        current = self._findings
         earlier = [entry.finding for entry in self._earlier.values()]
         continued = match(current, earlier)
 
