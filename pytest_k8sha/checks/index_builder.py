@@ -37,7 +37,8 @@ def index_of(suites: Path, package: str) -> Index:
     return {
         "checks": checks,
         "nodes": nodes,
-        "mutants": catalogue.mutants,
+        # Sorted, so that each build gives the same bytes.
+        "mutants": dict(sorted(catalogue.mutants.items())),
         "lint_rules": reference.descriptions(),
     }
 

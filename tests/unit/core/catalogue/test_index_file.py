@@ -98,7 +98,9 @@ def test_the_index_has_nothing_of_a_third_party_system(tmp_path, monkeypatch):
 
     with example_system.installed(tmp_path):
         monkeypatch.setenv("PYTHONPATH", os.pathsep.join(sys.path))
-        assert index_file.build() == without
+        is_same = index_file.build() == without
+
+    assert is_same  # pytest would take minutes to show the difference of these texts
 
 
 def with_dependencies(requirements):
