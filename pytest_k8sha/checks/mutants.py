@@ -362,10 +362,10 @@ def catalogue_of(folders: Sequence[Path] = ()) -> Catalogue:
     installed systems."""
     catalogue = Catalogue.of(folders or [bundled("suites")])
     named = [*named_checks(bundled("fixtures")).items()]
-    named += [
-        (name, mutant.checks) for system in systems() for name, mutant in of_system(system).items()
-    ]
-    # A moved mutant also has its old path.
+    for system in systems():
+        for name, mutant in of_system(system).items():
+            named.append((name, mutant.checks))
+
     pairs = {(name, check) for name, checks in named for check in checks}
     # In the order of their files.
     for name, check in sorted(pairs, key=lambda pair: f"{pair[0]}.yaml".split("/")):

@@ -40,9 +40,11 @@ def _causes() -> dict[str, re.Pattern[str]]:
 
 def names(stored: str) -> list[str]:
     """Returns a stored subject, followed by each name that a check may report for the same object now."""
-    renamed = (
-        match.expand(name) for pattern, name in _subjects() if (match := pattern.fullmatch(stored))
-    )
+    renamed = []
+    for pattern, name in _subjects():
+        match = pattern.fullmatch(stored)
+        if match:
+            renamed.append(match.expand(name))
     return list(dict.fromkeys([stored, *renamed]))
 
 
