@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 import sys
 from collections.abc import Callable
 from inspect import signature, unwrap
@@ -85,5 +84,6 @@ def _entry(test: Any, name: str) -> dict[str, Any]:
 
 
 if __name__ == "__main__":
-    os.environ[registry.ONLY_BUILT_IN] = "1"
+    # The index must not depend on other packages, and is also built before pytest-k8sha is installed.
+    registry.use_only("pytest_k8sha.systems:SYSTEMS")
     json.dump(index_of(bundled("suites"), "pytest_k8sha"), sys.stdout)

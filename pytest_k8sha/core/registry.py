@@ -1,4 +1,8 @@
-"""The registry of outside systems. Each is a package that the entry point ``k8sha.systems`` names."""
+"""The registry of outside systems. Each is a package that the entry point ``k8sha.systems`` names.
+
+A `System` provides items, and the code that uses them reads an `ExtensionPoint`. A bundled system keeps most of its
+items in the modules of `USUAL_MODULES`, which it need not declare.
+"""
 
 from __future__ import annotations
 
@@ -19,10 +23,6 @@ if TYPE_CHECKING:
 
 ENTRY_POINT = "k8sha.systems"
 BUILT_IN = "pytest_k8sha.systems."
-ONLY_BUILT_IN = "_PYTEST_K8SHA_ONLY_BUILT_IN"
-"""The variable with which the builder of the index ignores what is installed. Its result must not depend on other
-packages, and it also runs before pytest-k8sha is installed."""
-
 
 TypeName = Literal[
     "AddOn",
@@ -53,7 +53,36 @@ TypeName = Literal[
 
 TYPE_NAMES = frozenset(get_args(TypeName))
 
-_USUAL_MODULES = {"Check": "checks", "LintRules": "lint_rules", "UndoHandler": "undo_handlers"}
+USUAL_MODULES = {
+    "AdmissionEngine": ".admission_engines:ADMISSION_ENGINES",
+    "Check": ".checks:CHECKS",
+    "DeploymentTool": ".deployment_tools:DEPLOYMENT_TOOLS",
+    "FederationEngine": ".federation_engines:FEDERATION_ENGINES",
+    "LintRules": ".lint_rules:LINT_RULES",
+    "MetricSource": ".metric_sources:METRIC_SOURCES",
+    "NamespaceManager": ".namespace_managers:NAMESPACE_MANAGERS",
+    "NetworkAddon": ".network_addons:NETWORK_ADDONS",
+    "NodeAutoscaler": ".node_autoscalers:NODE_AUTOSCALERS",
+    "RangeSource": ".address_ranges:ADDRESS_RANGES",
+    "ServiceMesh": ".service_meshes:SERVICE_MESHES",
+    "TenancyModel": ".tenancy_models:TENANCY_MODELS",
+    "UndoHandler": ".undo_handlers:UNDO_HANDLERS",
+    "WorkloadOperator": ".workload_operators:WORKLOAD_OPERATORS",
+    "AddOn.node_bound_pods": ".node_bound_pods:NODE_BOUND_PODS",
+    "AddOn.object_managers": ".object_managers:OBJECT_MANAGERS",
+    "AddOn.rebuild_support": ".rebuild:REBUILD_SUPPORT",
+    "AddOn.usage_support": ".usage_support:USAGE_SUPPORT",
+    "DatabaseSystem.families": ".postgres_families:POSTGRES_FAMILIES",
+    "DatabaseSystem.replica_readers": ".replicas:REPLICA_READERS",
+    "IngressSystem.controllers": ".ingress_controllers:INGRESS_CONTROLLERS",
+    "LintSupport.config_formats": ".config_formats:CONFIG_FORMATS",
+    "LintSupport.text_formats": ".text_formats:TEXT_FORMATS",
+    "StorageSystem.backup_tools": ".backup_tools:BACKUP_TOOLS",
+}
+"""By extension point, where a bundled system has its items. The module is imported when the point is first read."""
+
+_MUST_DECLARE = ("Check", "LintRules", "UndoHandler")
+"""The types whose usual module is an error in a third-party system that does not declare it."""
 
 
 @dataclass(frozen=True)
@@ -155,12 +184,17 @@ class System:
 
 
 @cache
-def _entry_points() -> Sequence[EntryPoint]:
-    from importlib.metadata import EntryPoint, entry_points
+def _entry_points() -> list[EntryPoint]:
+    from importlib.metadata import entry_points
 
-    if ONLY_BUILT_IN in os.environ:
-        return (EntryPoint("built-in", "pytest_k8sha.systems:SYSTEMS", ENTRY_POINT),)
-    return tuple(entry_points(group=ENTRY_POINT))
+    return list(entry_points(group=ENTRY_POINT))
+
+
+def use_only(target: str) -> None:
+    """Takes the systems from ``MODULE:NAME`` instead of the installed packages. Call it before anything reads them."""
+    from importlib.metadata import EntryPoint
+
+    _entry_points()[:] = [EntryPoint("chosen", target, ENTRY_POINT)]
 
 
 def has_third_party_systems() -> bool:
@@ -238,19 +272,15 @@ class ExtensionPoint[T]:
         """The items of one system. Raises `EnvironmentFailure` if one cannot be loaded, or has another type."""
         type_name, _, attribute = self.name.partition(".")
         entries = [entry for entry in system.provides if _type_name(entry) == type_name]
-        if not entries and not system.built_in:
-            _refuse_undeclared_module(system, type_name)
-        items = _resolve(system, entries)
+        items = _resolve(system, [*_undeclared(system, type_name, entries), *entries])
 
         if attribute:
+            parts = _undeclared(system, self.name, ())
             for item in items:
                 if not hasattr(item, attribute):
                     raise self._wrong_type(system, item)
-
-            parts = []
-            for item in items:
-                parts += _resolve(system, _as_list(getattr(item, attribute)))
-            items = parts
+                parts += _as_list(getattr(item, attribute))
+            items = _resolve(system, parts)
 
         for item in items:
             if not _conforms(item, self.item_type):
@@ -265,19 +295,35 @@ class ExtensionPoint[T]:
         )
 
 
-def _refuse_undeclared_module(system: System, type_name: str) -> None:
-    """Raises `EnvironmentFailure` if a system has the usual module for a type, which a run would silently omit."""
-    module = _USUAL_MODULES.get(type_name)
-    if not module:
-        return
+def _undeclared(system: System, point: str, declared: Sequence[object]) -> list[Lazy]:
+    """Returns the usual module of a point, if a bundled system has it.
 
-    folders = getattr(sys.modules.get(system.package), "__path__", ())
-    if any(Path(folder, f"{module}.py").exists() for folder in folders):
+    Raises `EnvironmentFailure` if a third-party system has forgotten to declare one, which a run would silently omit.
+    """
+    target = USUAL_MODULES.get(point)
+    if not target:
+        return []
+
+    module = target.removeprefix(".").partition(":")[0]
+    if f"{module}.py" not in _files_of(system):
+        return []
+    if system.built_in:
+        return [Lazy.part(target)]
+
+    if point in _MUST_DECLARE and not declared:
         raise EnvironmentFailure(
             f"the system {system.name} does not declare the items of its module {module}.py",
             value=f"{system.package}.{module}",
-            remedy=f"add them to `provides` as {type_name}, or rename the module",
+            remedy=f"add them to `provides` as {point}, or rename the module",
         )
+    return []
+
+
+@cache
+def _files_of(system: System) -> set[str]:
+    """Returns the names in the folder of a system's package."""
+    folders = getattr(sys.modules.get(system.package), "__path__", ())
+    return {name for folder in folders for name in os.listdir(folder)}  # noqa: PTH208 - faster
 
 
 @cache

@@ -1,5 +1,8 @@
-"""Built-in support for third-party systems, one package each. They register like plugins: see
-docs/writing-systems.md."""
+"""Built-in support for third-party systems, one package each. See docs/writing-systems.md.
+
+The ``__init__.py`` of each has its plain facts. Its other items are in modules with fixed names, such as ``checks.py``
+and ``lint_rules.py``, which `core.registry.USUAL_MODULES` lists.
+"""
 
 from importlib import import_module
 from pkgutil import iter_modules

@@ -1,6 +1,6 @@
 """Support for Azure Kubernetes Service."""
 
-from pytest_k8sha.extension import AddOn, Lazy, ManagedService, System
+from pytest_k8sha.extension import AddOn, ManagedService, System
 
 AKS = ManagedService("AKS", "kubernetes.azure.com/agentpool")
 
@@ -8,10 +8,6 @@ SYSTEM = System(
     "Azure Kubernetes Service",
     __name__,
     provides=[
-        AddOn(
-            managed_namespaces=["aks-istio-*", "app-routing-system"],
-            managed_services=[AKS],
-            object_managers=Lazy.part(".object_managers:OBJECT_MANAGERS"),
-        )
+        AddOn(managed_namespaces=["aks-istio-*", "app-routing-system"], managed_services=[AKS])
     ],
 )

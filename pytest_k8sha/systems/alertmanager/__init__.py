@@ -5,8 +5,5 @@ from pytest_k8sha.extension import FailoverTool, Lazy, System
 SYSTEM = System(
     "Alertmanager",
     __name__,
-    provides=[
-        FailoverTool(alert_sources=Lazy.part(".alert_sources:ALERT_SOURCES")),
-        Lazy("Check", ".checks:CHECKS"),
-    ],
+    provides=[FailoverTool(alert_sources=Lazy.part(".alert_sources:ALERT_SOURCES"))],
 )

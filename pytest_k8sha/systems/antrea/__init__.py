@@ -1,6 +1,6 @@
 """Support for Antrea."""
 
-from pytest_k8sha.extension import Lazy, ReadRule, System
+from pytest_k8sha.extension import ReadRule, System
 
 SYSTEM = System(
     "Antrea",
@@ -12,5 +12,4 @@ SYSTEM = System(
             ["availability", "tenancy"],
         )
     ],
-    provides=[Lazy("NetworkAddon", ".network_addons:NETWORK_ADDONS")],
 )

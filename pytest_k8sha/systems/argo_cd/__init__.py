@@ -8,13 +8,7 @@ SYSTEM = System(
     reads=[ReadRule("argoproj.io", ["applications", "applicationsets"], ["failover", "restore"])],
     provides=[
         # Argo CD gives it an in-memory database.
-        AddOn(
-            singleton_programs=[SingletonProgram("dex", "rundex")],
-            rebuild_support=Lazy.part(".rebuild:REBUILD_SUPPORT"),
-        ),
-        Lazy("Check", ".checks:CHECKS"),
-        Lazy("FederationEngine", ".federation_engines:FEDERATION_ENGINES"),
-        Lazy("LintRules", ".lint_rules:LINT_RULES"),
+        AddOn(singleton_programs=[SingletonProgram("dex", "rundex")]),
         LintSupport(resource_fields=Lazy.part(".resource_fields:RESOURCE_FIELDS")),
     ],
 )

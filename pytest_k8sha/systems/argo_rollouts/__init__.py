@@ -16,7 +16,6 @@ SYSTEM = System(
             drift_rules=[_DRIFT],
             readiness_rules=Lazy.part(".readiness_rules:READINESS_RULES"),
             template_hash_labels=["rollouts-pod-template-hash"],
-        ),
-        Lazy("WorkloadOperator", ".workload_kinds:OPERATOR"),
+        )
     ],
 )

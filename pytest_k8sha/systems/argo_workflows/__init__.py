@@ -15,9 +15,5 @@ SYSTEM = System(
         ),
         ReadRule("", ["serviceaccounts"], ["restore"]),
     ],
-    provides=[
-        FailoverTool(workflow_engines=Lazy.part(".workflow_engines:WORKFLOW_ENGINES")),
-        Lazy("Check", ".checks:CHECKS"),
-        Lazy("LintRules", ".lint_rules:LINT_RULES"),
-    ],
+    provides=[FailoverTool(workflow_engines=Lazy.part(".workflow_engines:WORKFLOW_ENGINES"))],
 )

@@ -1,6 +1,6 @@
 """Support for Calico."""
 
-from pytest_k8sha.extension import AddOn, Lazy, LintSupport, PassiveResources, ReadRule, System
+from pytest_k8sha.extension import AddOn, LintSupport, PassiveResources, ReadRule, System
 
 POLICIES = ["globalnetworkpolicies", "globalnetworksets", "networkpolicies", "networksets", "tiers"]
 SETTINGS = ["bgpconfigurations", "bgppeers", "caliconodestatuses", "felixconfigurations", "ippools"]
@@ -25,13 +25,6 @@ SYSTEM = System(
     namespaces=["calico-system", "tigera-operator"],
     provides=[
         AddOn(namespaces=["calico-*"]),
-        Lazy("Check", ".checks:CHECKS"),
-        LintSupport(
-            passive_resources=[PassiveResources(api_groups=("projectcalico.org",))],
-            config_formats=Lazy.part(".config_formats:CONFIG_FORMATS"),
-        ),
-        Lazy("LintRules", ".lint_rules:LINT_RULES"),
-        Lazy("NetworkAddon", ".network_addons:NETWORK_ADDONS"),
-        Lazy("RangeSource", ".address_ranges:ADDRESS_RANGES"),
+        LintSupport(passive_resources=[PassiveResources(api_groups=("projectcalico.org",))]),
     ],
 )

@@ -1,6 +1,6 @@
 """Support for Capsule."""
 
-from pytest_k8sha.extension import AddOn, Lazy, ReadRule, System
+from pytest_k8sha.extension import AddOn, ReadRule, System
 
 GROUP = "capsule.clastix.io"
 API_VERSION = f"{GROUP}/v1beta2"
@@ -13,12 +13,5 @@ SYSTEM = System(
     reads=[
         ReadRule(GROUP, ["capsuleconfigurations", "globaltenantresources", "tenants"], ["tenancy"])
     ],
-    provides=[
-        AddOn(namespaces=["capsule-system"], background_deletions=[(GROUP, "tenants")]),
-        Lazy("Check", ".checks:CHECKS"),
-        Lazy("DeploymentTool", ".deployment_tools:DEPLOYMENT_TOOLS"),
-        Lazy("LintRules", ".lint_rules:LINT_RULES"),
-        Lazy("NamespaceManager", ".namespace_managers:NAMESPACE_MANAGERS"),
-        Lazy("TenancyModel", ".tenancy_models:TENANCY_MODELS"),
-    ],
+    provides=[AddOn(namespaces=["capsule-system"], background_deletions=[(GROUP, "tenants")])],
 )

@@ -1,7 +1,6 @@
 """Support for cert-manager."""
 
 from pytest_k8sha.extension import (
-    AddOn,
     IngressSystem,
     Lazy,
     LintSupport,
@@ -16,7 +15,6 @@ SYSTEM = System(
     reads=[ReadRule("cert-manager.io", ["certificates"], ["availability", "restore"])],
     namespaces=["cert-manager"],
     provides=[
-        AddOn(rebuild_support=Lazy.part(".rebuild:REBUILD_SUPPORT")),
         IngressSystem(certificate_issuers=Lazy.part(".certificate_issuers:CERTIFICATE_ISSUERS")),
         LintSupport(passive_resources=[PassiveResources(api_groups=("cert-manager.io",))]),
     ],

@@ -10,6 +10,5 @@ SYSTEM = System(
         Lazy("ManifestEngine", ".chaos_engines:CHAOS_ENGINES"),
         Lazy("ManifestLinter", ".chaos_linters:CHAOS_LINTERS"),
         LintSupport(passive_resources=[PassiveResources(api_groups=("chaos-mesh.org",))]),
-        Lazy("UndoHandler", ".undo_handlers:UNDO_HANDLERS"),
     ],
 )

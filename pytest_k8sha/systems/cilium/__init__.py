@@ -35,13 +35,9 @@ SYSTEM = System(
                 )
             ]
         ),
-        Lazy("Check", ".checks:CHECKS"),
         LintSupport(
             passive_resources=[PassiveResources(api_groups=("cilium.io",))],
             config_formats=Lazy.part(".helm_values:CONFIG_FORMATS"),
         ),
-        Lazy("LintRules", ".lint_rules:LINT_RULES"),
-        Lazy("NetworkAddon", ".network_addons:NETWORK_ADDONS"),
-        Lazy("RangeSource", ".address_ranges:ADDRESS_RANGES"),
     ],
 )

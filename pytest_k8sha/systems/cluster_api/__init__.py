@@ -1,6 +1,6 @@
 """Support for Cluster API."""
 
-from pytest_k8sha.extension import AddOn, Lazy, ReadRule, System
+from pytest_k8sha.extension import AddOn, ReadRule, System
 
 GROUP = "cluster.x-k8s.io"
 CONTROL_PLANE_GROUP = f"controlplane.{GROUP}"
@@ -21,10 +21,5 @@ SYSTEM = System(
         "capi-kubeadm-bootstrap-system",
         "capi-kubeadm-control-plane-system",
     ],
-    provides=[
-        AddOn(early_deletions=[(GROUP, "clusters")]),
-        Lazy("Check", ".checks:CHECKS"),
-        Lazy("LintRules", ".lint_rules:LINT_RULES"),
-        Lazy("TenancyModel", ".tenancy_models:TENANCY_MODELS"),
-    ],
+    provides=[AddOn(early_deletions=[(GROUP, "clusters")])],
 )

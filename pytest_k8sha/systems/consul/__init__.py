@@ -1,6 +1,6 @@
 """Support for Consul."""
 
-from pytest_k8sha.extension import AddOn, Lazy, ReadRule, SidecarInjector, System
+from pytest_k8sha.extension import AddOn, ReadRule, SidecarInjector, System
 
 GROUP = "consul.hashicorp.com"
 API_VERSION = f"{GROUP}/v1alpha1"
@@ -13,11 +13,5 @@ SYSTEM = System(
         ReadRule(GROUP, ["serviceintentions"], ["tenancy"]),
         ReadRule(GROUP, ["*"], ["failover"]),
     ],
-    provides=[
-        AddOn(sidecar_injectors=[_INJECTOR]),
-        Lazy("Check", ".checks:CHECKS"),
-        Lazy("LintRules", ".lint_rules:LINT_RULES"),
-        Lazy("NetworkAddon", ".network_addons:NETWORK_ADDONS"),
-        Lazy("ServiceMesh", ".service_meshes:SERVICE_MESHES"),
-    ],
+    provides=[AddOn(sidecar_injectors=[_INJECTOR])],
 )

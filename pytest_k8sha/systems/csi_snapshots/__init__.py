@@ -23,10 +23,6 @@ SYSTEM = System(
     reads=[ReadRule("snapshot.storage.k8s.io", ["*"], ["restore"])],
     provides=[
         AddOn(readiness_rules=_READINESS_RULES),
-        StorageSystem(
-            backup_tools=Lazy.part(".backup_tools:BACKUP_TOOLS"),
-            claim_sources=Lazy.part(".snapshots:CLAIM_SOURCES"),
-        ),
-        Lazy("Check", ".checks:CHECKS"),
+        StorageSystem(claim_sources=Lazy.part(".snapshots:CLAIM_SOURCES")),
     ],
 )

@@ -1,6 +1,6 @@
 """Support for Amazon EKS."""
 
-from pytest_k8sha.extension import AddOn, Lazy, ManagedService, ReadRule, System
+from pytest_k8sha.extension import AddOn, ManagedService, ReadRule, System
 
 EKS = ManagedService("EKS", "eks.amazonaws.com/nodegroup", "-eks-", api_servers=2)
 
@@ -15,12 +15,5 @@ SYSTEM = System(
         ),
         ReadRule("vpcresources.k8s.aws", ["securitygrouppolicies"], ["tenancy"]),
     ],
-    provides=[
-        AddOn(
-            managed_services=[EKS],
-            object_managers=Lazy.part(".object_managers:OBJECT_MANAGERS"),
-            usage_support=Lazy.part(".usage_support:USAGE_SUPPORT"),
-        ),
-        Lazy("NetworkAddon", ".network_addons:NETWORK_ADDONS"),
-    ],
+    provides=[AddOn(managed_services=[EKS])],
 )

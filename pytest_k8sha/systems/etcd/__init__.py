@@ -1,9 +1,5 @@
 """Support for etcd: the health of its members, its snapshots, and restores."""
 
-from pytest_k8sha.extension import Lazy, System
+from pytest_k8sha.extension import System
 
-SYSTEM = System(
-    "etcd",
-    __name__,
-    provides=[Lazy("Check", ".checks:CHECKS")],
-)
+SYSTEM = System("etcd", __name__)

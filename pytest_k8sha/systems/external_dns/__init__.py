@@ -1,6 +1,6 @@
 """Support for external-dns."""
 
-from pytest_k8sha.extension import AddOn, Lazy, ReadRule, SingletonProgram, System
+from pytest_k8sha.extension import AddOn, ReadRule, SingletonProgram, System
 
 GROUP = "externaldns.k8s.io"
 
@@ -8,9 +8,5 @@ SYSTEM = System(
     "external-dns",
     __name__,
     reads=[ReadRule(GROUP, ["dnsendpoints"], ["failover"])],
-    provides=[
-        AddOn(singleton_programs=[SingletonProgram("external-dns")]),
-        Lazy("Check", ".checks:CHECKS"),
-        Lazy("LintRules", ".lint_rules:LINT_RULES"),
-    ],
+    provides=[AddOn(singleton_programs=[SingletonProgram("external-dns")])],
 )

@@ -1,6 +1,6 @@
 """Support for External Secrets Operator. The linter reads its ``relations.yaml``."""
 
-from pytest_k8sha.extension import AddOn, Lazy, ReadRule, System
+from pytest_k8sha.extension import ReadRule, System
 
 SYSTEM = System(
     "External Secrets Operator",
@@ -12,5 +12,4 @@ SYSTEM = System(
             ["restore"],
         )
     ],
-    provides=[AddOn(rebuild_support=Lazy.part(".rebuild:REBUILD_SUPPORT"))],
 )

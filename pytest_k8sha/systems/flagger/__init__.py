@@ -1,9 +1,5 @@
 """Support for Flagger."""
 
-from pytest_k8sha.extension import Lazy, System
+from pytest_k8sha.extension import System
 
-SYSTEM = System(
-    "Flagger",
-    __name__,
-    provides=[Lazy("WorkloadOperator", ".workload_operators:WORKLOAD_OPERATORS")],
-)
+SYSTEM = System("Flagger", __name__)

@@ -1,6 +1,6 @@
 """Support for Flux as a federation engine. The system ``gitops`` recognizes the objects that Flux applies."""
 
-from pytest_k8sha.extension import AddOn, Lazy, LintSupport, ReadRule, System
+from pytest_k8sha.extension import Lazy, LintSupport, ReadRule, System
 
 SYSTEM = System(
     "Flux",
@@ -15,11 +15,5 @@ SYSTEM = System(
             ["restore"],
         ),
     ],
-    provides=[
-        AddOn(rebuild_support=Lazy.part(".rebuild:REBUILD_SUPPORT")),
-        Lazy("Check", ".checks:CHECKS"),
-        Lazy("FederationEngine", ".federation_engines:FEDERATION_ENGINES"),
-        Lazy("LintRules", ".lint_rules:LINT_RULES"),
-        LintSupport(resource_fields=Lazy.part(".resource_fields:RESOURCE_FIELDS")),
-    ],
+    provides=[LintSupport(resource_fields=Lazy.part(".resource_fields:RESOURCE_FIELDS"))],
 )

@@ -5,7 +5,6 @@ import re
 from pytest_k8sha.extension import (
     AddOn,
     GracefulShutdown,
-    Lazy,
     LintSupport,
     PassiveResources,
     ReadRule,
@@ -38,8 +37,6 @@ SYSTEM = System(
     namespaces=["gatekeeper-system"],
     provides=[
         AddOn(enforcement_settings=["enforcementAction deny"], graceful_shutdowns=[_SHUTDOWN]),
-        Lazy("AdmissionEngine", ".admission_engines:ADMISSION_ENGINES"),
-        Lazy("LintRules", ".lint_rules:LINT_RULES"),
         LintSupport(passive_resources=[PassiveResources(api_groups=("gatekeeper.sh",))]),
     ],
 )

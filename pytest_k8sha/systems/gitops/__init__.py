@@ -40,9 +40,6 @@ SYSTEM = System(
                 ReadinessRule("argoproj.io", ["AppProject", "WorkflowTemplate"]),
             ],
         ),
-        Lazy("Check", ".checks:CHECKS"),
-        Lazy("DeploymentTool", ".deployment_tools:DEPLOYMENT_TOOLS"),
-        Lazy("LintRules", ".lint_rules:LINT_RULES"),
         LintSupport(release_kinds=Lazy.part(".releases:RELEASE_KINDS")),
     ],
 )

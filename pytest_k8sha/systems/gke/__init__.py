@@ -1,6 +1,6 @@
 """Support for Google Kubernetes Engine."""
 
-from pytest_k8sha.extension import AddOn, Lazy, ManagedService, ReadRule, System
+from pytest_k8sha.extension import AddOn, ManagedService, ReadRule, System
 
 GKE = ManagedService("GKE", "cloud.google.com/gke-nodepool", "-gke.")
 
@@ -13,9 +13,6 @@ SYSTEM = System(
             namespaces=["gke-*"],
             managed_namespaces=["gke-managed-*", "gmp-system", "gmp-public", "gke-gmp-system"],
             managed_services=[GKE],
-            object_managers=Lazy.part(".object_managers:OBJECT_MANAGERS"),
-            node_bound_pods=Lazy.part(".node_bound_pods:NODE_BOUND_PODS"),
-        ),
-        Lazy("NetworkAddon", ".network_addons:NETWORK_ADDONS"),
+        )
     ],
 )

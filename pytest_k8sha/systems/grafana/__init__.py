@@ -1,5 +1,5 @@
 """Support for Grafana."""
 
-from pytest_k8sha.extension import Lazy, System
+from pytest_k8sha.extension import System
 
-SYSTEM = System("Grafana", __name__, provides=[Lazy("LintRules", ".lint_rules:LINT_RULES")])
+SYSTEM = System("Grafana", __name__)

@@ -1,9 +1,5 @@
 """Support for HAProxy Kubernetes Ingress Controller."""
 
-from pytest_k8sha.extension import IngressSystem, Lazy, System
+from pytest_k8sha.extension import System
 
-SYSTEM = System(
-    "HAProxy Kubernetes Ingress Controller",
-    __name__,
-    provides=[IngressSystem(controllers=Lazy.part(".ingress_controllers:INGRESS_CONTROLLERS"))],
-)
+SYSTEM = System("HAProxy Kubernetes Ingress Controller", __name__)

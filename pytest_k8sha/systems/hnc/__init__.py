@@ -1,6 +1,6 @@
 """Support for the Hierarchical Namespace Controller."""
 
-from pytest_k8sha.extension import AddOn, Lazy, ReadRule, System
+from pytest_k8sha.extension import AddOn, ReadRule, System
 
 GROUP = "hnc.x-k8s.io"
 API_VERSION = f"{GROUP}/v1alpha2"
@@ -18,12 +18,5 @@ SYSTEM = System(
     "Hierarchical Namespace Controller",
     __name__,
     reads=[ReadRule(GROUP, _RESOURCES, ["tenancy"])],
-    provides=[
-        AddOn(namespaces=["hnc-system"]),
-        Lazy("Check", ".checks:CHECKS"),
-        Lazy("DeploymentTool", ".deployment_tools:DEPLOYMENT_TOOLS"),
-        Lazy("LintRules", ".lint_rules:LINT_RULES"),
-        Lazy("NamespaceManager", ".namespace_managers:NAMESPACE_MANAGERS"),
-        Lazy("TenancyModel", ".tenancy_models:TENANCY_MODELS"),
-    ],
+    provides=[AddOn(namespaces=["hnc-system"])],
 )

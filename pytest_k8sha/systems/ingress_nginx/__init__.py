@@ -1,6 +1,6 @@
 """Support for ingress-nginx."""
 
-from pytest_k8sha.extension import AddOn, GracefulShutdown, IngressSystem, Lazy, System
+from pytest_k8sha.extension import AddOn, GracefulShutdown, System
 
 SYSTEM = System(
     "ingress-nginx",
@@ -9,7 +9,6 @@ SYSTEM = System(
         AddOn(
             namespaces=["ingress-nginx"],
             graceful_shutdowns=[GracefulShutdown("ingress-nginx", drain_command="/wait-shutdown")],
-        ),
-        IngressSystem(controllers=Lazy.part(".ingress_controllers:INGRESS_CONTROLLERS")),
+        )
     ],
 )

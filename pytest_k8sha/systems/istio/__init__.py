@@ -51,14 +51,10 @@ SYSTEM = System(
         AddOn(
             namespaces=["istio-*"], readiness_rules=_READINESS_RULES, sidecar_injectors=[_INJECTOR]
         ),
-        Lazy("Check", ".checks:CHECKS"),
         LintSupport(
             passive_resources=[PassiveResources(api_groups=("istio.io",))],
             file_kinds=[("install.istio.io", "IstioOperator")],
             resource_fields=Lazy.part(".resource_fields:RESOURCE_FIELDS"),
         ),
-        Lazy("LintRules", ".lint_rules:LINT_RULES"),
-        Lazy("NetworkAddon", ".network_addons:NETWORK_ADDONS"),
-        Lazy("ServiceMesh", ".service_meshes:SERVICE_MESHES"),
     ],
 )

@@ -1,7 +1,5 @@
 """Support for k3s."""
 
-from pytest_k8sha.extension import AddOn, Lazy, System
+from pytest_k8sha.extension import System
 
-SYSTEM = System(
-    "k3s", __name__, provides=[AddOn(object_managers=Lazy.part(".object_managers:OBJECT_MANAGERS"))]
-)
+SYSTEM = System("k3s", __name__)

@@ -1,6 +1,6 @@
 """Support for K8up. Start with `backup_tools`, which combines `selection`, `history` and `backends`."""
 
-from pytest_k8sha.extension import AddOn, Lazy, ReadRule, StorageSystem, System
+from pytest_k8sha.extension import ReadRule, System
 
 GROUP = "k8up.io"
 
@@ -13,9 +13,5 @@ SYSTEM = System(
             ["backups", "podconfigs", "prebackuppods", "restores", "schedules", "snapshots"],
             ["restore"],
         )
-    ],
-    provides=[
-        AddOn(rebuild_support=Lazy.part(".rebuild:REBUILD_SUPPORT")),
-        StorageSystem(backup_tools=Lazy.part(".backup_tools:BACKUP_TOOLS")),
     ],
 )

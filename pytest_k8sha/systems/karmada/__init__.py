@@ -29,9 +29,6 @@ SYSTEM = System(
     ],
     provides=[
         AddOn(drift_rules=[_DRIFT]),
-        Lazy("Check", ".checks:CHECKS"),
-        Lazy("FederationEngine", ".federation_engines:FEDERATION_ENGINES"),
-        Lazy("LintRules", ".lint_rules:LINT_RULES"),
         Lazy("LintRules", ".failover_rules:LINT_RULES"),
         LintSupport(resource_fields=Lazy.part(".resource_fields:RESOURCE_FIELDS")),
     ],

@@ -1,10 +1,9 @@
 """Support for Karpenter."""
 
-from pytest_k8sha.extension import Lazy, ReadRule, System
+from pytest_k8sha.extension import ReadRule, System
 
 SYSTEM = System(
     "Karpenter",
     __name__,
     reads=[ReadRule("karpenter.sh", ["nodeclaims", "nodepools"], ["availability", "failover"])],
-    provides=[Lazy("NodeAutoscaler", ".node_autoscalers:NODE_AUTOSCALERS")],
 )

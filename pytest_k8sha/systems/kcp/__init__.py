@@ -1,6 +1,6 @@
 """Support for kcp."""
 
-from pytest_k8sha.extension import Lazy, ReadRule, System
+from pytest_k8sha.extension import ReadRule, System
 
 WORKSPACE = ("tenancy.kcp.io", "Workspace")
 API_BINDING = ("apis.kcp.io", "APIBinding")
@@ -11,10 +11,5 @@ SYSTEM = System(
     reads=[
         ReadRule(WORKSPACE[0], ["workspaces"], ["tenancy"]),
         ReadRule(API_BINDING[0], ["apibindings"], ["tenancy"]),
-    ],
-    provides=[
-        Lazy("Check", ".checks:CHECKS"),
-        Lazy("LintRules", ".lint_rules:LINT_RULES"),
-        Lazy("TenancyModel", ".tenancy_models:TENANCY_MODELS"),
     ],
 )

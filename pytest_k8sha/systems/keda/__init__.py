@@ -8,7 +8,6 @@ SYSTEM = System(
     reads=[ReadRule("keda.sh", ["scaledobjects"], ["availability"])],
     provides=[
         AddOn(namespaces=["keda"]),
-        Lazy("WorkloadOperator", ".autoscaler_generators:OPERATOR"),
         LintSupport(
             passive_resources=[PassiveResources(api_groups=("keda.sh",))],
             autoscalers=Lazy.part(".manifest_autoscalers:MANIFEST_AUTOSCALERS"),

@@ -1,6 +1,6 @@
 """Support for Keepalived."""
 
-from pytest_k8sha.extension import AddOn, Lazy, LintSupport, System, VirtualAddressSystem
+from pytest_k8sha.extension import AddOn, System, VirtualAddressSystem
 
 SYSTEM = System(
     "Keepalived",
@@ -19,8 +19,6 @@ SYSTEM = System(
                     "(IP protocol 112) pass between them; without multicast, list them under unicast_peer",
                 )
             ]
-        ),
-        Lazy("Check", ".checks:CHECKS"),
-        LintSupport(text_formats=Lazy.part(".text_formats:TEXT_FORMATS")),
+        )
     ],
 )

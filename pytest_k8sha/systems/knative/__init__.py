@@ -1,12 +1,5 @@
 """Support for Knative Serving."""
 
-from pytest_k8sha.extension import AddOn, Lazy, System
+from pytest_k8sha.extension import AddOn, System
 
-SYSTEM = System(
-    "Knative Serving",
-    __name__,
-    provides=[
-        AddOn(namespaces=["knative-*"]),
-        Lazy("WorkloadOperator", ".workload_scalers:OPERATOR"),
-    ],
-)
+SYSTEM = System("Knative Serving", __name__, provides=[AddOn(namespaces=["knative-*"])])

@@ -1,6 +1,6 @@
 """Support for Kong."""
 
-from pytest_k8sha.extension import AddOn, GracefulShutdown, IngressSystem, Lazy, System
+from pytest_k8sha.extension import AddOn, GracefulShutdown, System
 
 SYSTEM = System(
     "Kong",
@@ -8,7 +8,6 @@ SYSTEM = System(
     provides=[
         AddOn(
             graceful_shutdowns=[GracefulShutdown("Kong", sleep_command=r"\bkong quit --wait[= ]")]
-        ),
-        IngressSystem(controllers=Lazy.part(".ingress_controllers:INGRESS_CONTROLLERS")),
+        )
     ],
 )

@@ -24,10 +24,5 @@ SYSTEM = System(
         # A FederatedSecret contains its values.
         ReadRule("types.kubefed.io", FEDERATED, ["failover"]),
     ],
-    provides=[
-        Lazy("Check", ".checks:CHECKS"),
-        Lazy("FederationEngine", ".federation_engines:FEDERATION_ENGINES"),
-        Lazy("LintRules", ".lint_rules:LINT_RULES"),
-        LintSupport(resource_fields=Lazy.part(".resource_fields:RESOURCE_FIELDS")),
-    ],
+    provides=[LintSupport(resource_fields=Lazy.part(".resource_fields:RESOURCE_FIELDS"))],
 )

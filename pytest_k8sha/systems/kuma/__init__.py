@@ -1,6 +1,6 @@
 """Support for Kuma."""
 
-from pytest_k8sha.extension import AddOn, Lazy, ReadRule, SidecarInjector, System
+from pytest_k8sha.extension import AddOn, ReadRule, SidecarInjector, System
 
 SYSTEM = System(
     "Kuma",
@@ -11,7 +11,6 @@ SYSTEM = System(
             sidecar_injectors=[
                 SidecarInjector("kuma-sidecar", opt_out=("kuma.io/sidecar-injection", "disabled"))
             ]
-        ),
-        Lazy("NetworkAddon", ".network_addons:NETWORK_ADDONS"),
+        )
     ],
 )

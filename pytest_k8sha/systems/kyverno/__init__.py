@@ -1,6 +1,6 @@
 """Support for Kyverno."""
 
-from pytest_k8sha.extension import AddOn, Lazy, LintSupport, PassiveResources, ReadRule, System
+from pytest_k8sha.extension import AddOn, LintSupport, PassiveResources, ReadRule, System
 
 SYSTEM = System(
     "Kyverno",
@@ -9,7 +9,6 @@ SYSTEM = System(
     namespaces=["kyverno"],
     provides=[
         AddOn(enforcement_settings=["failureAction Enforce"]),
-        Lazy("AdmissionEngine", ".admission_engines:ADMISSION_ENGINES"),
         LintSupport(passive_resources=[PassiveResources(api_groups=("kyverno.io",))]),
     ],
 )

@@ -1,6 +1,6 @@
 """Support for Linkerd."""
 
-from pytest_k8sha.extension import AddOn, Lazy, ReadRule, SidecarInjector, System
+from pytest_k8sha.extension import AddOn, ReadRule, SidecarInjector, System
 
 POLICIES = ["authorizationpolicies", "serverauthorizations", "servers"]
 AUTHENTICATIONS = ["meshtlsauthentications", "networkauthentications"]
@@ -25,10 +25,6 @@ SYSTEM = System(
             sidecar_injectors=[
                 SidecarInjector("linkerd-proxy", opt_out=("linkerd.io/inject", "disabled"))
             ]
-        ),
-        Lazy("Check", ".checks:CHECKS"),
-        Lazy("LintRules", ".lint_rules:LINT_RULES"),
-        Lazy("NetworkAddon", ".network_addons:NETWORK_ADDONS"),
-        Lazy("ServiceMesh", ".service_meshes:SERVICE_MESHES"),
+        )
     ],
 )

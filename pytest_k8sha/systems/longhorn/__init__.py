@@ -1,6 +1,6 @@
 """Support for Longhorn."""
 
-from pytest_k8sha.extension import Lazy, ReadRule, StorageSystem, System
+from pytest_k8sha.extension import ReadRule, System
 
 _RESOURCES = [
     "backups",
@@ -17,10 +17,4 @@ SYSTEM = System(
     __name__,
     reads=[ReadRule("longhorn.io", _RESOURCES, ["availability", "restore"])],
     namespaces=["longhorn-system"],
-    provides=[
-        StorageSystem(backup_tools=Lazy.part(".backup_tools:BACKUP_TOOLS")),
-        Lazy("Check", ".checks:CHECKS"),
-        Lazy("LintRules", ".lint_rules:LINT_RULES"),
-        Lazy("WorkloadOperator", ".workload_operators:WORKLOAD_OPERATORS"),
-    ],
 )

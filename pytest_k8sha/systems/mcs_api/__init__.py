@@ -1,6 +1,6 @@
 """Support for Multi-Cluster Services API."""
 
-from pytest_k8sha.extension import Lazy, ReadRule, System
+from pytest_k8sha.extension import ReadRule, System
 
 SYSTEM = System(
     "Multi-Cluster Services API",
@@ -9,5 +9,4 @@ SYSTEM = System(
         ReadRule("about.k8s.io", ["clusterproperties"], ["failover"]),
         ReadRule("multicluster.x-k8s.io", ["serviceexports", "serviceimports"], ["failover"]),
     ],
-    provides=[Lazy("Check", ".checks:CHECKS")],
 )

@@ -1,6 +1,6 @@
 """Support for MetalLB."""
 
-from pytest_k8sha.extension import Lazy, LintSupport, PassiveResources, ReadRule, System
+from pytest_k8sha.extension import LintSupport, PassiveResources, ReadRule, System
 
 _RESOURCES = ["bgpadvertisements", "ipaddresspools", "l2advertisements"]
 _STATUSES = ["configurationstates", "servicebgpstatuses", "servicel2statuses"]
@@ -11,13 +11,10 @@ SYSTEM = System(
     reads=[ReadRule("metallb.io", [*_RESOURCES, *_STATUSES], ["failover"])],
     namespaces=["metallb-system"],
     provides=[
-        Lazy("Check", ".checks:CHECKS"),
-        Lazy("LintRules", ".lint_rules:LINT_RULES"),
         LintSupport(
             passive_resources=[
                 PassiveResources(kinds=("IPAddressPool", "L2Advertisement", "BGPAdvertisement"))
             ]
-        ),
-        Lazy("RangeSource", ".address_ranges:ADDRESS_RANGES"),
+        )
     ],
 )

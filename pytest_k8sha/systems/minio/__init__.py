@@ -9,8 +9,5 @@ SYSTEM = System(
     provides=[
         AddOn(namespaces=["minio"]),
         StorageSystem(ledger_stores=Lazy.part(".ledger_stores:LEDGER_STORES")),
-        Lazy("Check", ".checks:CHECKS"),
-        Lazy("LintRules", ".lint_rules:LINT_RULES"),
-        Lazy("UndoHandler", ".undo_handlers:UNDO_HANDLERS"),
     ],
 )

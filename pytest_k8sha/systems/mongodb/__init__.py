@@ -3,10 +3,5 @@
 from pytest_k8sha.extension import DatabaseSystem, Lazy, System
 
 SYSTEM = System(
-    "MongoDB",
-    __name__,
-    provides=[
-        DatabaseSystem(engines=Lazy.part(".dumps:DATABASE_ENGINES")),
-        Lazy("LintRules", ".lint_rules:LINT_RULES"),
-    ],
+    "MongoDB", __name__, provides=[DatabaseSystem(engines=Lazy.part(".dumps:DATABASE_ENGINES"))]
 )

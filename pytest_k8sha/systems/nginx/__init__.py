@@ -1,5 +1,5 @@
 """Support for the nginx image, and for the annotations of ingress-nginx."""
 
-from pytest_k8sha.extension import Lazy, System
+from pytest_k8sha.extension import System
 
-SYSTEM = System("nginx", __name__, provides=[Lazy("LintRules", ".lint_rules:LINT_RULES")])
+SYSTEM = System("nginx", __name__)

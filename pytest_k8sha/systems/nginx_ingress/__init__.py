@@ -1,9 +1,5 @@
 """Support for NGINX Ingress Controller by F5."""
 
-from pytest_k8sha.extension import IngressSystem, Lazy, System
+from pytest_k8sha.extension import System
 
-SYSTEM = System(
-    "NGINX Ingress Controller by F5",
-    __name__,
-    provides=[IngressSystem(controllers=Lazy.part(".ingress_controllers:INGRESS_CONTROLLERS"))],
-)
+SYSTEM = System("NGINX Ingress Controller by F5", __name__)

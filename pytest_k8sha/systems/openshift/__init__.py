@@ -10,8 +10,6 @@ SYSTEM = System(
         AddOn(
             default_permissions=Lazy.part(".default_permissions:DEFAULT_PERMISSIONS"),
             managed_namespaces=["openshift-*"],
-            node_bound_pods=Lazy.part(".node_bound_pods:NODE_BOUND_PODS"),
-            object_managers=Lazy.part(".object_managers:OBJECT_MANAGERS"),
             status_rules=Lazy.part(".status_rules:STATUS_RULES"),
             public_bindings=[
                 PublicBindings(
@@ -24,8 +22,6 @@ SYSTEM = System(
                     ),
                 )
             ],
-        ),
-        Lazy("WorkloadOperator", ".workload_operators:WORKLOAD_OPERATORS"),
-        Lazy("NetworkAddon", ".network_addons:NETWORK_ADDONS"),
+        )
     ],
 )

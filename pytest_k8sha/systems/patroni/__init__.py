@@ -1,9 +1,5 @@
 """Support for Patroni."""
 
-from pytest_k8sha.extension import DatabaseSystem, Lazy, System
+from pytest_k8sha.extension import System
 
-SYSTEM = System(
-    "Patroni",
-    __name__,
-    provides=[DatabaseSystem(families=Lazy.part(".postgres_families:POSTGRES_FAMILIES"))],
-)
+SYSTEM = System("Patroni", __name__)

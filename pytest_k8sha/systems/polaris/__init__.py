@@ -1,6 +1,6 @@
 """Support for the admission webhook of Polaris."""
 
-from pytest_k8sha.extension import AddOn, ExemptingAnnotation, Lazy, ReadRule, System
+from pytest_k8sha.extension import AddOn, ExemptingAnnotation, ReadRule, System
 
 WEBHOOK = "polaris.fairwinds.com"
 EXEMPT = ExemptingAnnotation(
@@ -20,8 +20,6 @@ SYSTEM = System(
             namespaces=["polaris"],
             enforcement_settings=["severity danger"],
             exempting_annotations=[EXEMPT],
-        ),
-        Lazy("Check", ".checks:CHECKS"),
-        Lazy("LintRules", ".lint_rules:LINT_RULES"),
+        )
     ],
 )

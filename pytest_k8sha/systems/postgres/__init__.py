@@ -7,13 +7,11 @@ SYSTEM = System(
     __name__,
     provides=[
         DatabaseSystem(
-            replica_readers=Lazy.part(".replicas:REPLICA_READERS"),
             operators=Lazy.part(".database:DATABASE_OPERATORS"),
             engines=Lazy.part(".database:ENGINE"),
             remedies=Lazy.part(".failover_remedies:FAILOVER_REMEDIES"),
         ),
         StorageSystem(plan_sections=Lazy.part(".recovery.plan:RESTORE_PLAN_SECTIONS")),
         Lazy("Check", ".recovery.checks:CHECKS"),
-        Lazy("LintRules", ".lint_rules:LINT_RULES"),
     ],
 )

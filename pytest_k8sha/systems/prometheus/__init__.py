@@ -2,7 +2,6 @@
 
 from pytest_k8sha.extension import (
     AddOn,
-    Lazy,
     LintSupport,
     PassiveResources,
     ReadinessRule,
@@ -35,18 +34,13 @@ SYSTEM = System(
             readiness_rules=[ReadinessRule(GROUP, [*_CONFIGURATION_KINDS, "AlertmanagerConfig"])],
             # Each replica exports every series.
             singleton_programs=[SingletonProgram("kube-state-metrics")],
-            usage_support=Lazy.part(".usage_support:USAGE_SUPPORT"),
         ),
-        Lazy("Check", ".checks:CHECKS"),
         LintSupport(
             passive_resources=[
                 PassiveResources(
                     kinds=(*_CONFIGURATION_KINDS, "ScrapeConfig", "AlertmanagerConfig")
                 )
-            ],
-            config_formats=Lazy.part(".config_formats:CONFIG_FORMATS"),
+            ]
         ),
-        Lazy("LintRules", ".lint_rules:LINT_RULES"),
-        Lazy("MetricSource", ".metric_sources:METRIC_SOURCES"),
     ],
 )

@@ -1,6 +1,6 @@
 """Support for Rancher."""
 
-from pytest_k8sha.extension import AddOn, Lazy, LintSupport, ReadRule, ReleaseKind, System
+from pytest_k8sha.extension import AddOn, LintSupport, ReadRule, ReleaseKind, System
 
 GROUP = "management.cattle.io"
 API_VERSION = f"{GROUP}/v3"
@@ -13,11 +13,6 @@ SYSTEM = System(
     reads=[ReadRule(GROUP, ["projects"], ["tenancy"])],
     provides=[
         AddOn(namespaces=["cattle-*", "fleet-*"]),
-        Lazy("Check", ".checks:CHECKS"),
-        Lazy("DeploymentTool", ".deployment_tools:DEPLOYMENT_TOOLS"),
-        Lazy("LintRules", ".lint_rules:LINT_RULES"),
-        Lazy("NamespaceManager", ".namespace_managers:NAMESPACE_MANAGERS"),
         LintSupport(release_kinds=[ReleaseKind("helm.cattle.io", "HelmChart")]),
-        Lazy("TenancyModel", ".tenancy_models:TENANCY_MODELS"),
     ],
 )

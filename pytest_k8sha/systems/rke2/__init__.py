@@ -1,9 +1,5 @@
 """Support for RKE2."""
 
-from pytest_k8sha.extension import AddOn, Lazy, System
+from pytest_k8sha.extension import System
 
-SYSTEM = System(
-    "RKE2",
-    __name__,
-    provides=[AddOn(object_managers=Lazy.part(".object_managers:OBJECT_MANAGERS"))],
-)
+SYSTEM = System("RKE2", __name__)

@@ -1,6 +1,6 @@
 """Support for Ceph by Rook."""
 
-from pytest_k8sha.extension import Lazy, ReadRule, System
+from pytest_k8sha.extension import ReadRule, System
 
 _RESOURCES = ["cephblockpools", "cephclusters", "cephfilesystems", "cephobjectstores"]
 
@@ -9,5 +9,4 @@ SYSTEM = System(
     __name__,
     reads=[ReadRule("ceph.rook.io", _RESOURCES, ["availability"])],
     namespaces=["rook-ceph"],
-    provides=[Lazy("Check", ".checks:CHECKS"), Lazy("LintRules", ".lint_rules:LINT_RULES")],
 )

@@ -3,11 +3,5 @@
 from pytest_k8sha.extension import Lazy, StorageSystem, System
 
 SYSTEM = System(
-    "S3",
-    __name__,
-    provides=[
-        StorageSystem(dump_buckets=Lazy.part(".dump_buckets:DUMP_BUCKETS")),
-        Lazy("Check", ".checks:CHECKS"),
-        Lazy("LintRules", ".lint_rules:LINT_RULES"),
-    ],
+    "S3", __name__, provides=[StorageSystem(dump_buckets=Lazy.part(".dump_buckets:DUMP_BUCKETS"))]
 )

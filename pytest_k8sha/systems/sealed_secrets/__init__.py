@@ -1,10 +1,7 @@
 """Support for Sealed Secrets, whose keys a rebuild of the cluster needs."""
 
-from pytest_k8sha.extension import AddOn, Lazy, ReadRule, System
+from pytest_k8sha.extension import ReadRule, System
 
 SYSTEM = System(
-    "Sealed Secrets",
-    __name__,
-    reads=[ReadRule("bitnami.com", ["sealedsecrets"], ["restore"])],
-    provides=[AddOn(rebuild_support=Lazy.part(".rebuild:REBUILD_SUPPORT"))],
+    "Sealed Secrets", __name__, reads=[ReadRule("bitnami.com", ["sealedsecrets"], ["restore"])]
 )

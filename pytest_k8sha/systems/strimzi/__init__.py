@@ -1,6 +1,6 @@
 """Support for Strimzi."""
 
-from pytest_k8sha.extension import Lazy, ReadRule, System
+from pytest_k8sha.extension import ReadRule, System
 
 SYSTEM = System(
     "Strimzi",
@@ -9,5 +9,4 @@ SYSTEM = System(
         ReadRule("core.strimzi.io", ["strimzipodsets"], ["availability"]),
         ReadRule("kafka.strimzi.io", ["kafkanodepools", "kafkas"], ["availability"]),
     ],
-    provides=[Lazy("WorkloadOperator", ".workload_operators:WORKLOAD_OPERATORS")],
 )

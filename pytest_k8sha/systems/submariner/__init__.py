@@ -1,6 +1,6 @@
 """Support for Submariner."""
 
-from pytest_k8sha.extension import Lazy, ReadRule, System
+from pytest_k8sha.extension import ReadRule, System
 
 GROUP = "submariner.io"
 
@@ -11,11 +11,5 @@ SYSTEM = System(
         ReadRule(
             GROUP, ["brokers", "clusters", "endpoints", "gateways", "submariners"], ["failover"]
         )
-    ],
-    provides=[
-        Lazy("Check", ".checks:CHECKS"),
-        Lazy("LintRules", ".lint_rules:LINT_RULES"),
-        Lazy("RangeSource", ".address_ranges:ADDRESS_RANGES"),
-        Lazy("ServiceMesh", ".service_meshes:SERVICE_MESHES"),
     ],
 )

@@ -3,8 +3,6 @@
 from pytest_k8sha.extension import (
     AddOn,
     GracefulShutdown,
-    IngressSystem,
-    Lazy,
     LintSupport,
     PassiveResources,
     ReadRule,
@@ -22,7 +20,6 @@ SYSTEM = System(
                 GracefulShutdown("Traefik", delay_flag=r"\S+\.requestAcceptGraceTimeout")
             ],
         ),
-        IngressSystem(controllers=Lazy.part(".ingress_controllers:INGRESS_CONTROLLERS")),
         LintSupport(
             passive_resources=[PassiveResources(api_groups=("traefik.io", "traefik.containo.us"))]
         ),

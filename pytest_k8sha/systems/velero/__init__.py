@@ -38,12 +38,9 @@ SYSTEM = System(
             ],
         ),
         StorageSystem(
-            backup_tools=Lazy.part(".backup_tools:BACKUP_TOOLS"),
             plan_sections=Lazy.part(".restore_plan_sections:RESTORE_PLAN_SECTIONS"),
             plan_validators=Lazy.part(".restore_plan_validators:RESTORE_PLAN_VALIDATORS"),
         ),
-        Lazy("Check", ".checks:CHECKS"),
-        Lazy("LintRules", ".lint_rules:LINT_RULES"),
         Lazy("UndoHandler", ".operations:UNDO_HANDLERS"),
     ],
 )

@@ -16,7 +16,14 @@ from pytest_k8sha.core.catalogue import permissions
 from pytest_k8sha.core.catalogue.declaration import SUITES, CheckSpec, spec_of
 from pytest_k8sha.core.catalogue.system_checks import CHECKS
 from pytest_k8sha.core.model import Impact
-from pytest_k8sha.core.registry import TYPE_NAMES, ExtensionPoint, Lazy, System, systems
+from pytest_k8sha.core.registry import (
+    TYPE_NAMES,
+    USUAL_MODULES,
+    ExtensionPoint,
+    Lazy,
+    System,
+    systems,
+)
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.extension import AddOn, DatabaseSystem, FailoverTool, IngressSystem, StorageSystem
 from tests import example_system
@@ -75,6 +82,23 @@ def test_all_that_a_system_declares_loads(system: System) -> None:
     ] == []
     for point in extension_points():
         point.provided_by(system)
+
+
+def test_no_module_of_a_system_has_items_that_are_not_provided(system: System) -> None:
+    """The registry finds a usual module by its name, so it would silently omit one that was renamed."""
+    points = {target.partition(":")[2]: name for name, target in USUAL_MODULES.items()}
+    for found in walk_packages(import_module(system.package).__path__, f"{system.package}."):
+        module = import_module(found.name)
+        for constant in points.keys() & vars(module).keys():
+            value = getattr(module, constant)
+            if not isinstance(value, ExtensionPoint):
+                items = value if isinstance(value, list | tuple) else [value]
+                provided = ExtensionPoint[object](points[constant]).provided_by(system)
+                assert all(item in provided for item in items), f"{found.name}:{constant}"
+
+
+def test_each_usual_module_belongs_to_an_extension_point() -> None:
+    assert USUAL_MODULES.keys() <= {point.name for point in extension_points()}
 
 
 def test_each_check_has_a_mutant(system: System) -> None:

@@ -102,4 +102,4 @@ _ROLLOUT = WorkloadKind(
     check_paused=_check_paused,
     idle_services=idle_services,
 )
-OPERATOR = WorkloadOperator(workload_kinds=(_ROLLOUT,))
+WORKLOAD_OPERATORS = [WorkloadOperator(workload_kinds=(_ROLLOUT,))]

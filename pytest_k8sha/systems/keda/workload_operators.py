@@ -61,4 +61,4 @@ KEDA = AutoscalerGenerator(
     "and delete that autoscaler",
 )
 
-OPERATOR = WorkloadOperator(autoscaler_generator=KEDA)
+WORKLOAD_OPERATORS = [WorkloadOperator(autoscaler_generator=KEDA)]

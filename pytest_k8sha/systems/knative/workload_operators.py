@@ -23,4 +23,4 @@ def knative_minimum(workload: Workload) -> int | None:
 
 
 _REMEDY = "set the annotation autoscaling.knative.dev/min-scale: {replicas} in the Knative Service's template"
-OPERATOR = WorkloadOperator(scaler=WorkloadScaler("Knative", knative_minimum, _REMEDY))
+WORKLOAD_OPERATORS = [WorkloadOperator(scaler=WorkloadScaler("Knative", knative_minimum, _REMEDY))]
