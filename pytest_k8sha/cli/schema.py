@@ -35,7 +35,7 @@ _MODELS = {
     "tenant": "pytest_k8sha.models.tenants.template:TenantFile",
     "tenants": "pytest_k8sha.models.tenants.discovery.mapping:MappingFile",
     "prices": "pytest_k8sha.models.tenants.resource_usage.prices:Prices",
-    "exceptions": "pytest_k8sha.results.exceptions:ExceptionsFile",
+    "exceptions": "pytest_k8sha.results.exceptions.rules:ExceptionsFile",
     "controls": "pytest_k8sha.drills.controls:ControlMapping",
     "mutant": "pytest_k8sha.checks.mutants:Mutant",
     "experiment": "pytest_k8sha.experiments.faults.spec:ExperimentSpec",

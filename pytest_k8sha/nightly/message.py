@@ -363,10 +363,10 @@ def _todo(
 ) -> list[str]:
     """Returns a text of several lines for each of the first entries of the to-do list, and counts the rest."""
     items = todo_list(new_problems)
-    new_ids = {offender.id for _, offender in outcome.new_of(team)}
+    new = {offender.id: offender for _, offender in outcome.new_of(team)}
     texts = []
     for number, item in enumerate(items[:limit], 1):
-        entry = "\n".join(_entry(outcome, item, new_ids, limit, team))
+        entry = "\n".join(_entry(outcome, item, new, limit, team))
         texts.append(f"{number}. {entry}")
 
     rest = sum(len(item.problems) for item in items[len(texts) :])
@@ -376,7 +376,7 @@ def _todo(
 
 
 def _entry(
-    outcome: NightOutcome, item: TodoItem, new_ids: set[str], limit: int | None, team: str
+    outcome: NightOutcome, item: TodoItem, new: dict[str, Offender], limit: int | None, team: str
 ) -> Iterator[str]:
     """Yields the lines of one entry: its title, its first problems, the remedy, and the command to go on with."""
     expired = {}
@@ -390,9 +390,11 @@ def _entry(
         yield f"Affects {_short(affected)}"
 
     for problem in item.problems[:limit]:
-        new = [finding for finding in problem.findings if finding.id in new_ids]
-        yield _problem_line(problem, new[0], with_team=not team)
-        for rule in dict.fromkeys(expired[f.id] for f in new if f.id in expired):
+        findings = [finding for finding in problem.findings if finding.id in new]
+        # Of findings that share an id, the tracker has the one that is new.
+        shown = next((f for f in findings if f.subject == new[f.id].subject), findings[0])
+        yield _problem_line(problem, shown, with_team=not team)
+        for rule in dict.fromkeys(expired[f.id] for f in findings if f.id in expired):
             yield f"  Its exception has expired: {rule}"
 
     if limit and len(item.problems) > limit:

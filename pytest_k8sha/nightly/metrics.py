@@ -43,15 +43,14 @@ GAUGES = {
 
 def publish(
     outcome: NightOutcome, textfile: Path, pushgateway: str | None, *, delivered: bool
-) -> str:
-    """Writes the file atomically, as node_exporter requires, pushes it, and returns its text."""
+) -> None:
+    """Writes the file atomically, as node_exporter requires, and pushes it."""
     text = exposition(outcome, delivered=delivered)
     try:
         files.write(textfile, text, mode=0o644)
     finally:
         if pushgateway:
             push(pushgateway, text)
-    return text
 
 
 def exposition(outcome: NightOutcome, *, delivered: bool) -> str:

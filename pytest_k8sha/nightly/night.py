@@ -15,7 +15,6 @@ from pytest_k8sha.core import clock, files, temporary
 from pytest_k8sha.core.errors import K8shaError, UsageError, describe
 from pytest_k8sha.core.safety.hash_chain import Record
 from pytest_k8sha.drills.continuity.index.entries import RECORD_FIELD
-from pytest_k8sha.drills.continuity.index.writer import SupportsCreation
 
 if TYPE_CHECKING:
     from pytest_k8sha.nightly.baseline import Baseline
@@ -75,7 +74,7 @@ class Night:
         because its records would be replaced. Raises `EnvironmentFailure` if the store fails."""
         key = self.key(f"shard-{shard}.json")
         status = _status(done=False, process=secrets.token_hex(8))
-        if isinstance(self.store, SupportsCreation) and self.store.get(key) is None:
+        if self.store.get(key) is None:
             self.store.create(key, status)
 
         # The content decides, because a request that is retried after a lost response is refused.

@@ -6,7 +6,6 @@ from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from hashlib import sha256
-from itertools import count
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha import results as reports
@@ -16,7 +15,7 @@ from pytest_k8sha.core.limits import LimitExceeded
 from pytest_k8sha.core.safety.redact import Redactor
 from pytest_k8sha.drills.continuity import cluster_facts
 from pytest_k8sha.drills.continuity.index import entries
-from pytest_k8sha.drills.continuity.index.writer import IndexWriter, SupportsListing
+from pytest_k8sha.drills.continuity.index.writer import IndexWriter
 from pytest_k8sha.nightly.night import SARIF
 from pytest_k8sha.results.exceptions import apply
 from pytest_k8sha.results.findings import offenders
@@ -35,8 +34,7 @@ class NightIndex:
     def __init__(self, night: Night) -> None:
         self._night = night
         self._folder = f"{entries.NIGHTS}/{night.name}"
-        stored = [f"{entries.NIGHTS}/{name}" for name in night.baseline.nights]
-        self._writer = IndexWriter(night.store, stored)
+        self._writer = IndexWriter(night.store)
         self.errors: list[str] = []
         self.warning = ""
 
@@ -117,28 +115,10 @@ def copy_index(store: Store, target: Store) -> bool:
     if head is not None:
         target.put(entries.HEAD_KEY, head)
 
-    has_entry = False
-    for number, content in _stored_entries(store, entries.Head.parse(head)):
-        target.put(entries.entry_key(number), content)
-        has_entry = True
-    return has_entry
-
-
-def _stored_entries(store: Store, head: entries.Head | None) -> Iterator[tuple[int, bytes]]:
-    """Yields the number and the content of each entry."""
-    if isinstance(store, SupportsListing):
-        numbers = entries.numbers_of(store.list_keys(entries.FOLDER))
-        for number in numbers:
-            yield number, store.get(entries.entry_key(number)) or b""
-        return
-
-    noted = head.length if head else 0
-    for number in count():
-        content = store.get(entries.entry_key(number))
-        if content is not None:
-            yield number, content
-        elif number >= noted:
-            return
+    numbers = entries.numbers_of(store.list_keys(entries.FOLDER))
+    for key in map(entries.entry_key, numbers):
+        target.put(key, store.get(key) or b"")
+    return bool(numbers)
 
 
 def _cluster(model: ReportModel, name: str, all_checks: Collection[str]) -> entries.ClusterEntry:

@@ -10,12 +10,12 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core import clock, temporary
 from pytest_k8sha.core.errors import EnvironmentFailure, K8shaError
 from pytest_k8sha.core.text import plural
-from pytest_k8sha.drills.continuity.index.writer import SupportsListing
 from pytest_k8sha.nightly.baseline import NIGHT, Baseline
 from pytest_k8sha.nightly.history import page
 from pytest_k8sha.nightly.history.build import build
 from pytest_k8sha.nightly.history.nights import Sources
-from pytest_k8sha.nightly.night import record_key
+from pytest_k8sha.nightly.night import SARIF
+from pytest_k8sha.nightly.night_index import copy_index
 from pytest_k8sha.results.store import FolderStore, Store
 
 if TYPE_CHECKING:
@@ -30,15 +30,8 @@ _RECORD_KEY = re.compile(r"nights/([^/]+)/record[^/]*\.jsonl")
 _TRIAL_KEY = re.compile(r"trials/(?:.+/)?(?:record[^/]*\.jsonl|drill\.yaml)")
 
 
-def record_keys(store: Store, notes: list[str]) -> dict[str, list[str]]:
+def record_keys(store: Store) -> dict[str, list[str]]:
     """Returns the keys of each night's records, oldest night first. Raises `EnvironmentFailure`."""
-    if not isinstance(store, SupportsListing):
-        keys = _keys_in_baseline(Baseline.load(store))
-        notes.append(
-            f"{store.location} cannot list its objects, so only the clusters of its baseline are read."
-        )
-        return keys
-
     try:
         reported = Baseline.load(store).nights
     except EnvironmentFailure:
@@ -55,18 +48,6 @@ def record_keys(store: Store, notes: list[str]) -> dict[str, list[str]]:
     return {night: listed.get(night, []) for night in (*unreported, *reported)}
 
 
-def _keys_in_baseline(baseline: Baseline) -> dict[str, list[str]]:
-    """Returns the keys that the records of each night can have."""
-    names = []
-    for cluster in baseline.clusters:
-        names += [cluster, f"{cluster}.lost"]
-
-    keys = {}
-    for night in baseline.nights:
-        keys[night] = [record_key(night, name) for name in names]
-    return keys
-
-
 def add_store(
     sources: Sources, store: Store, folder: Path, limit: clock.Deadline | None = None
 ) -> int:
@@ -74,7 +55,7 @@ def add_store(
 
     With a ``limit``, leaves out the oldest nights once it has passed or `SIZE_LIMIT` is reached.
     """
-    nights = record_keys(store, sources.notes)
+    nights = record_keys(store)
     size = 0
     for count, (night, keys) in enumerate(reversed(nights.items())):
         if limit and count >= 2 and (limit.passed or size > SIZE_LIMIT):
@@ -94,12 +75,25 @@ def add_store(
     return len(nights)
 
 
+def download(store: Store, folder: Path) -> bool:
+    """Copies the index, the records and the SARIF reports of a store into a folder. False if it has none of them."""
+    copy = FolderStore(folder)
+    has_index = copy_index(store, copy)
+    nights = record_keys(store)
+    for night, keys in nights.items():
+        for key in [*keys, f"nights/{night}/{SARIF}"]:
+            content = store.get(key)
+            if content is not None:
+                copy.put(key, content)
+    return has_index or any(nights.values())
+
+
 def fetch_trials(store: Store, folder: Path) -> Path | None:
     """Returns the folder with the runs and drills that users have copied below ``trials/``. None if there are none.
 
     Copies remote records into ``folder``. Raises `EnvironmentFailure`.
     """
-    keys = store.list_keys("trials") if isinstance(store, SupportsListing) else []
+    keys = store.list_keys("trials")
     keys = [key for key in keys if _TRIAL_KEY.fullmatch(key) and ".." not in key.split("/")]
     if not any(key.endswith(".jsonl") for key in keys):
         return None

@@ -318,10 +318,11 @@ def match(current: Iterable[Offender], earlier: Iterable[Offender]) -> dict[str,
 
     matches: dict[str, list[Offender]] = {}
     same_object: dict[str, list[Offender]] = {}
+    # Findings that differ only in their sources share an id, and one of them may have gained access.
+    opened = {f.id for f in current if f.id in by_id and f.has_opened_since(by_id[f.id].targets)}
     for new in current:
-        same_id = by_id.get(new.id)
-        if same_id and not new.has_opened_since(same_id.targets):
-            matches[new.id] = [same_id]
+        if new.id in by_id and new.id not in opened:
+            matches[new.id] = [by_id[new.id]]
         elif new.code:
             names = _names(new)
             candidates = []

@@ -14,11 +14,7 @@ from pytest_k8sha.core.errors import EnvironmentFailure
 
 
 class Store(Protocol):
-    """Objects by key. Each method raises `EnvironmentFailure` when the store fails.
-
-    A store should also have ``create(key, content)``, which writes an object unless it exists, and returns whether it
-    did. Without it, runs that start at the same time can lose entries of the store's index.
-    """
+    """Objects by key. Each method raises `EnvironmentFailure` when the store fails."""
 
     location: str
 
@@ -28,8 +24,14 @@ class Store(Protocol):
     def put(self, key: str, content: bytes) -> None:
         """Writes an object atomically."""
 
+    def create(self, key: str, content: bytes) -> bool:
+        """Writes an object atomically unless it exists. Returns whether it was written."""
+
     def delete(self, folder: str) -> None:
         """Deletes the objects below ``folder/``."""
+
+    def list_keys(self, folder: str) -> list[str]:
+        """Returns the keys of the objects at any depth below ``folder/``."""
 
 
 def size_limit(key: str) -> int:

@@ -243,39 +243,22 @@ def _read_period(
         if "://" in location:
             # The pages name a store after its folder.
             name = re.sub(r"\W+", "-", location.partition("://")[2]).strip("-")
-            folders.append(_download(location, downloads / str(number) / name))
+            folder = downloads / str(number) / name
+            _download(location, folder)
         else:
-            folders.append(Path(location))
+            folder = Path(location)
+        folders.append(folder)
     return period_summary.load(period, opened, folders, clock.wall().date())
 
 
-def _download(location: str, folder: Path) -> Path:
-    """Copies the index, the records and the SARIF reports of a remote store into a folder, and returns the folder."""
-    from pytest_k8sha.nightly.night import SARIF
-    from pytest_k8sha.nightly.night_index import copy_index
-    from pytest_k8sha.nightly.stored_history import record_keys
+def _download(location: str, folder: Path) -> None:
+    from pytest_k8sha.nightly.stored_history import download
     from pytest_k8sha.nightly.stores import open_store
-    from pytest_k8sha.results.store import FolderStore
 
-    store = open_store(location)
-    copy = FolderStore(folder)
-    has_index = copy_index(store, copy)
-
-    notes: list[str] = []
-    nights = record_keys(store, notes)
-    if not (has_index or any(nights.values())):
+    if not download(open_store(location), folder):
         raise UsageError(
             "the store has no night", value=location, remedy="name the --records of `k8sha nightly`"
         )
-    for note in notes:
-        console.note(f"note: {note}")
-
-    for night, keys in nights.items():
-        for key in [*keys, f"nights/{night}/{SARIF}"]:
-            content = store.get(key)
-            if content is not None:
-                copy.put(key, content)
-    return folder
 
 
 def _show(packed: Pack, fingerprint: str) -> None:

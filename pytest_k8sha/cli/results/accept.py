@@ -171,7 +171,7 @@ def accept(
         return
 
     for rule in rules:
-        covers_later = rule.namespace and not rule.lists_missing_objects
+        covers_later = rule.namespace and not rule.lists_details
         later = ", also for objects that are created later" if covers_later else ""
         console.say(one_line(f"accepted until {rule.until}: {rule.label}{later}"))
 

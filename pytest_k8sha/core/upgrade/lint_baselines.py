@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
+from typing import Any
 
-def is_refused_folder(reason: str) -> bool:
-    """Whether the linter skipped a folder because a program refused it, in a release without LNT-121."""
-    return reason.startswith(("helm failed;", "kustomize failed;", "kubectl failed;"))
+_REFUSALS = ("helm failed;", "kustomize failed;", "kubectl failed;")
+
+
+def refused_folders(stored: dict[str, Any]) -> list[str]:
+    """Returns the folders that a program refused. A release without LNT-121 listed them as skipped."""
+    return [e["path"] for e in stored.get("skipped", ()) if e["reason"].startswith(_REFUSALS)]

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.core.reason_code import ReasonCode
+from pytest_k8sha.core.text import plural_of
 from pytest_k8sha.core.upgrade import node_ids
 
 if TYPE_CHECKING:
@@ -92,6 +93,16 @@ def has_reason_from_findings(reason: str, findings: Iterable[Finding]) -> bool:
 
     inconclusive = [finding for finding in findings if finding.verdict is Verdict.INCONCLUSIVE]
     return bool(inconclusive) and reason.startswith(f"{inconclusive[0].subject}: ")
+
+
+def unread(forbidden: Iterable[str], ref: ObjectRef | None, prefix: str) -> list[str]:
+    """Returns what a check could not read, for a finding about ``ref`` whose record does not say.
+
+    It is assumed to have had no errors, and to have lacked the resources that are ``forbidden`` now, except for the
+    finding's own kind. Their names can begin with ``prefix``.
+    """
+    own = plural_of(ref.kind).lower() if ref else None
+    return [name for name in forbidden if name.removeprefix(prefix).partition(".")[0] != own]
 
 
 def _findings(data: Data) -> list[Data]:

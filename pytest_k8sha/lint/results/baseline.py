@@ -85,7 +85,7 @@ class Entry:
 @dataclass(frozen=True)
 class Baseline:
     """An earlier result. ``renderable`` names the charts and kustomizations that rendered. ``failed`` has the folders
-    whose program failed, if the result is from a release that listed them as not checked."""
+    whose program failed, and that have no entry for that."""
 
     entries: list[Entry]
     renderable: set[str]
@@ -93,7 +93,6 @@ class Baseline:
 
     def mark_new(self, result: Result) -> None:
         """Marks each finding of a classified result as new or not."""
-        # The earlier release had no finding for a folder that its program refused, but the refusal is not new.
         refused_before = set()
         for name, finding in result.renderings.refused.items():
             if name.partition(" (")[0] in self.failed:
@@ -107,22 +106,13 @@ class Baseline:
         result.findings = marked
 
 
-def read(path: Path) -> list[Entry]:
-    """Reads the findings that ``--format json`` wrote. Raises `UsageError`."""
-    return load(path).entries
-
-
 def load(path: Path) -> Baseline:
     """Reads what ``--format json`` wrote. Raises `UsageError`."""
     text = source.read(path)
     try:
         data = json.loads(text)
         entries = [Entry.of(finding) for finding in (*data["findings"], *data.get("accepted", ()))]
-        failed = {
-            os.path.relpath(e["path"])
-            for e in data.get("skipped", ())
-            if lint_baselines.is_refused_folder(e["reason"])
-        }
+        failed = set(map(os.path.relpath, lint_baselines.refused_folders(data)))
         return Baseline(entries, {*data.get("renderable", ())}, failed)
     except (ValueError, LookupError, TypeError, AttributeError, RecursionError) as error:
         remedy = "write it with `k8sha lint PATH --format json`, without --baseline"

@@ -17,7 +17,7 @@ from pytest_k8sha.nightly.history.fault_table.table import Collector
 from pytest_k8sha.nightly.history.model import DAY, Expiry, History, Point
 from pytest_k8sha.nightly.history.suggestions import as_problems
 from pytest_k8sha.results import copies
-from pytest_k8sha.results.exceptions import Rule, covering, covering_its_cause
+from pytest_k8sha.results.exceptions.matching import covering, covering_its_cause
 from pytest_k8sha.results.model import ReportModel, severity_rank
 from pytest_k8sha.results.ownership import exposure
 from pytest_k8sha.results.ownership.owners import Owners
@@ -30,13 +30,13 @@ if TYPE_CHECKING:
     from datetime import date, datetime
 
     from pytest_k8sha.nightly.history.fault_table.evidence import Ref
-    from pytest_k8sha.nightly.history.fault_table.table import Row
     from pytest_k8sha.nightly.history.nights import Sources
+    from pytest_k8sha.results.exceptions import Rule
     from pytest_k8sha.results.findings import Offender
 
 
 class _LatestTeams:
-    """The latest team of each namespace and object. Records of earlier releases name no teams."""
+    """The latest team of each namespace and object. Not every record names the teams."""
 
     def __init__(self) -> None:
         self._objects: dict[tuple[str, str], str] = {}
@@ -101,7 +101,10 @@ def build(
         case.team = case.team or owners.of(case.cluster, case.namespace, case.object)
 
     if selection:
-        _validate_selection(teams, namespaces, cases, collector.table(owners.of_workload).rows)
+        rows = collector.table(owners.of_workload).rows
+        _require("team", teams, {case.team for case in cases} | {row.team for row in rows})
+        workloads = {row.workload.namespace for row in rows}
+        _require("namespace", namespaces, {case.namespace for case in cases} | workloads)
 
     def is_selected(team: str, namespace: str) -> bool:
         return selection.includes(namespace, team)
@@ -173,17 +176,6 @@ def _add_drills(collector: Collector, sources: Sources) -> None:
             sources.notes.append(f"The drill in {folder} is not used: {error.problem}.")
 
 
-def _validate_selection(
-    teams: Sequence[str], namespaces: Sequence[str], cases: list[Case], rows: list[Row]
-) -> None:
-    """Raises `UsageError` for a selected team or namespace that has neither a problem nor a workload."""
-    known_teams = {case.team for case in cases} | {row.team for row in rows}
-    _require("team", teams, known_teams)
-
-    known_namespaces = {case.namespace for case in cases} | {row.workload.namespace for row in rows}
-    _require("namespace", namespaces, known_namespaces)
-
-
 def _add_exposures(model: ReportModel, selection: Selection) -> None:
     """Adds the findings that only a filtered report has."""
     for result in model.results:
@@ -195,6 +187,7 @@ def _add_exposures(model: ReportModel, selection: Selection) -> None:
 
 
 def _require(option: str, values: Sequence[str], allowed: set[str]) -> None:
+    """Raises `UsageError` for a selected team or namespace that has neither a problem nor a workload."""
     for value in values:
         if value not in allowed:
             problem = f"no problem or workload in the records belongs to this {option}"

@@ -6,7 +6,6 @@ evaluated, or that a worse one hides, keeps its problem open at its severity.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Literal, NamedTuple
@@ -110,7 +109,7 @@ class _Tonight:
         self.changes = Changes(model, known, (finding for finding, _ in listed))
 
         self.earlier = {entry.finding.id: entry for entry in known.findings}
-        self.new_ids = {finding.id for finding in self.changes.new}
+        self.new = {finding.id: finding for finding in self.changes.new}
         problem_of = self.changes.problem_of
         self.shared = {f.id for f, problem in listed if problem is not problem_of[f.id]}
         """The ids of findings that several problems have, as equal bindings do. Each can be fixed on its own."""
@@ -256,7 +255,7 @@ class Cases:
                 foreign=problem.cluster in foreign,
                 since=start.since,
                 dated=start.dated,
-                new=lead.id in tonight.new_ids and (problem.cluster, uid) in self._identities,
+                new=lead.id in tonight.new and (problem.cluster, uid) in self._identities,
             )
 
     def _update(self, case: Case, tonight: _Tonight) -> None:
@@ -302,8 +301,7 @@ class Cases:
             case.state = "worse"
             case.reason = f"its severity was {case.first_severity or 'unrated'}"
         else:
-            new = [finding for finding in problem.findings if finding.id in tonight.new_ids]
-            gained = [finding for finding in new if not _is_reworded(finding, before.values())]
+            gained = [tonight.new[f.id] for f in problem.findings if f.id in tonight.new]
             if before and gained:
                 case.worse = f"{gained[0].check} now also finds: {gained[0].seen}"
             elif case.findings.keys() != before.keys():
@@ -411,10 +409,3 @@ def _identities(clusters: list[ClusterView]) -> dict[str, str]:
         members = [f"{name}={uid}" for name, uid in identities.items() if name]
         identities[""] = " ".join(sorted(members))
     return identities
-
-
-def _is_reworded(finding: Offender, earlier: Iterable[OpenFinding]) -> bool:
-    """Whether a finding without a cause code has only another text. That changes its id, but nothing is worse."""
-    if finding.code:
-        return False
-    return any((e.finding.check, e.finding.name) == (finding.check, finding.name) for e in earlier)

@@ -11,25 +11,6 @@ failure that names no subject.
 """
 
 from pytest_k8sha.results.exceptions.acceptance import Exceptions, apply
-from pytest_k8sha.results.exceptions.matching import covering, covering_its_cause
-from pytest_k8sha.results.exceptions.rules import (
-    ExceptionsFile,
-    FindingPattern,
-    Rule,
-    read,
-    rule_for,
-    rule_for_problems,
-)
+from pytest_k8sha.results.exceptions.rules import Rule, read, rule_for, rule_for_problems
 
-__all__ = [
-    "Exceptions",
-    "ExceptionsFile",
-    "FindingPattern",
-    "Rule",
-    "apply",
-    "covering",
-    "covering_its_cause",
-    "read",
-    "rule_for",
-    "rule_for_problems",
-]
+__all__ = ["Exceptions", "Rule", "apply", "read", "rule_for", "rule_for_problems"]

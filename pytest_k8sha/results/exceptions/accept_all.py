@@ -16,7 +16,7 @@ from pytest_k8sha.results import chart_versions, copies, threshold
 from pytest_k8sha.results.exceptions.rules import (
     Rule,
     rule_for,
-    rule_for_objects,
+    rule_for_problems,
     rule_for_subjects,
 )
 from pytest_k8sha.results.findings import all_inconclusive_subjects, index
@@ -54,7 +54,10 @@ def rules(model: ReportModel, **terms: Any) -> list[Rule]:
 
     result = []
     for (_, _, is_suggestion), group in by_cause.items():
-        result.append(rule_for_objects(group, only_suggestions=is_suggestion, **terms))
+        objects = sorted({problem.object for problem in group})
+        result.append(
+            rule_for_problems(group, objects=objects, only_suggestions=is_suggestion, **terms)
+        )
 
     subjects = [subject for subject in open_subjects(model) if not chart_versions.of(subject)]
     by_check = grouped(((o.check, o.cluster), o) for o in subjects)

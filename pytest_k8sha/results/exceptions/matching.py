@@ -80,7 +80,7 @@ def covering_its_cause(
     """Returns the exceptions of the findings that ``offender`` only repeats, the one that ends last first.
 
     ``cause`` and ``findings`` are those of its problem, and ``matches`` has the exceptions of each finding by id.
-    Earlier releases accepted a problem finding by finding, and a later one can report it in a further check.
+    So the exception for a finding still holds when a further check reports the same problem.
     """
     covered = [finding for finding in findings if matches.get(finding.id)]
     if not covered:

@@ -1,8 +1,8 @@
 """The format of ``exceptions.yaml``: reads it, and makes the exceptions that `k8sha accept` writes.
 
 An exception is of one of two kinds. One with ``problem`` accepts a cause, such as ``single-replica``, for some objects
-or a namespace. One with ``check`` accepts single findings, by their subjects and their cause code. Findings and
-exceptions of earlier releases have no code, and are compared by their text.
+or a namespace. One with ``check`` accepts single findings, by their subjects and their cause code. If the
+finding or the exception has no code, their texts are compared.
 """
 
 from __future__ import annotations
@@ -29,6 +29,7 @@ from pytest_k8sha.core.access.claims import Claim, stored_claims
 from pytest_k8sha.core.catalogue.check_index import prefixes_of
 from pytest_k8sha.core.catalogue.tags import Tag
 from pytest_k8sha.core.plan_file import Date, PlanModel
+from pytest_k8sha.core.upgrade import exceptions as upgrade
 from pytest_k8sha.core.upgrade import finding_texts
 from pytest_k8sha.core.yaml_io import is_blank, models
 from pytest_k8sha.results import chart_versions
@@ -37,8 +38,6 @@ from pytest_k8sha.results.labels import listed
 from pytest_k8sha.results.problems import Problem, symptoms
 
 if TYPE_CHECKING:
-    from datetime import date
-
     from pytest_k8sha.results.model import ReportModel
 
 _STAR = re.compile(r"(\\\*|\*)")
@@ -52,6 +51,7 @@ _REQUIRED = [
 ]
 """The sets of keys of which an exception must have one."""
 _MISSING_OBJECT_CODES = ("missing-object:", "missing-key:")
+_OPEN_PORTS_CODE = "allowed-by-policy"
 _T = TypeVar("_T")
 # Not a `type` statement, in which pydantic ignores `exclude_if`.
 _Optional = Annotated[_T, Field(exclude_if=operator.not_)]
@@ -179,18 +179,17 @@ class Rule(FindingPattern):
         return label
 
     @property
-    def lists_missing_objects(self) -> bool:
-        """Whether ``findings`` names missing objects or keys. The exceptions of earlier releases name none."""
-        return any(map(_names_missing_object, self.findings))
+    def lists_details(self) -> bool:
+        """Whether ``findings`` names missing objects, missing keys or open ports."""
+        return any(map(_is_detail, self.findings))
 
     def needs_entry_for(self, offender: Offender) -> bool:
-        """Whether it covers a finding only by listing it: one that lists missing objects accepts no others."""
-        return _names_missing_object(offender) and self.lists_missing_objects
+        """Whether it covers a finding only by listing it: one that lists such details accepts no others."""
+        return _is_detail(offender) and self.lists_details
 
     def has_versions_of(self, offender: Offender) -> bool:
         """Whether it applies to the chart versions of a finding. Without ``versions``, it applies to all."""
-        pattern = _pattern(stable(self.versions) or "*")
-        return pattern.fullmatch(stable(chart_versions.of(offender))) is not None
+        return matches(stable(self.versions) or "*", stable(chart_versions.of(offender)))
 
     def names(self, problem: KnownProblem, offender: Offender) -> bool:
         """Whether it is an exception for this problem, of which ``offender`` is a finding."""
@@ -240,26 +239,18 @@ class Rule(FindingPattern):
             return False
 
         subject = stable(self.subject, foreign=foreign)
-        if self.code and connections.is_from_other_tenants(offender.name):
-            return self._fits_connections(subject, offender)
-        if self.code and offender.code:
-            return _pattern(subject).fullmatch(offender.name) is not None
+        if not offender.code:
+            return matches(subject, offender.name)
 
-        patterns = legacy_patterns(subject) if offender.code else [_pattern(subject)]
-        return any(
-            pattern.fullmatch(name)
-            for pattern in patterns
-            for name in _names(offender, foreign=foreign)
+        # An exception without a code may have the full subject instead of the shorter name.
+        full = (
+            offender.subject_with_sources
+            if self.code
+            else stable(offender.subject, foreign=foreign)
         )
-
-    def _fits_connections(self, subject: str, offender: Offender) -> bool:
-        """Whether the subject is that of a finding whose name omits the sources. Earlier releases listed them."""
-        if self.code.startswith((*connections.OPEN_TO_ALL, INCONCLUSIVE)):
-            subject = connections.without_sources(subject)
-        return any(
-            _pattern(subject).fullmatch(name)
-            for name in (offender.name, offender.subject_with_sources)
-        )
+        for_all_sources = connections.is_from_other_tenants(offender.name)
+        patterns = upgrade.subjects(subject, self.code, for_all_sources=for_all_sources)
+        return any(matches(pattern, offender.name, full) for pattern in patterns)
 
     def covers(self, offender: Offender, *, foreign: bool) -> bool:
         """Whether the exception matches a finding, ignoring its expiry date."""
@@ -277,11 +268,8 @@ class Rule(FindingPattern):
         # The exception or the finding has no code, so their texts decide.
         subject = stable(self.subject, foreign=foreign)
         cause = cause_of(self.cause, foreign=foreign)
-        if (
-            cause
-            and cause == offender.cause
-            and any(map(_pattern(subject).fullmatch, _names(offender, foreign=foreign)))
-        ):
+        has_subject = matches(subject, offender.name, stable(offender.subject, foreign=foreign))
+        if cause and cause == offender.cause and has_subject:
             return True
 
         return bool(offender.code) and finding_texts.has_code(subject, cause, offender.code)
@@ -308,16 +296,16 @@ class Rule(FindingPattern):
         return self.cause == other.cause
 
 
-def _names_missing_object(finding: Offender | FindingPattern) -> bool:
-    is_missing = finding.code.startswith(_MISSING_OBJECT_CODES)
-    return is_missing and finding.check in prefixes_of(Tag.REFERENCES)
+def _is_detail(finding: Offender | FindingPattern) -> bool:
+    """Whether a finding names a missing object or key, or open ports, which the cause of its problem does not."""
+    if finding.code.startswith(_MISSING_OBJECT_CODES):
+        return finding.check in prefixes_of(Tag.REFERENCES)
+    return finding.code.startswith(_OPEN_PORTS_CODE)
 
 
-def _names(offender: Offender, *, foreign: bool) -> set[str]:
-    """Returns the names to match. An exception without a code may use the full subject instead of the shorter name."""
-    if offender.code:
-        return {offender.name, stable(offender.subject, foreign=foreign)}
-    return {offender.name}
+def matches(subject: str, *names: str) -> bool:
+    """Whether the subject of an exception matches one of the names."""
+    return any(map(_pattern(subject).fullmatch, names))
 
 
 @lru_cache(maxsize=4096)
@@ -326,12 +314,6 @@ def _pattern(subject: str) -> re.Pattern[str]:
     wildcards = {"*": ".*", r"\*": r"\*"}
     parts = [wildcards.get(part) or re.escape(part) for part in _STAR.split(subject)]
     return re.compile("".join(parts), re.DOTALL)
-
-
-@lru_cache(maxsize=4096)
-def legacy_patterns(subject: str) -> list[re.Pattern[str]]:
-    """Returns the patterns for a subject, and for each name that a check may report for the same object today."""
-    return [_pattern(name) for name in finding_texts.names(subject)]
 
 
 class ExceptionsFile(PlanModel):
@@ -350,21 +332,11 @@ def read(path: Path) -> list[Rule]:
     return models.load_text(text, str(path), ExceptionsFile).exceptions
 
 
-def rule_for(
-    offender: Offender, model: ReportModel, *, until: date, reason: str, owner: str
-) -> Rule:
+def rule_for(offender: Offender, model: ReportModel, **keys: Any) -> Rule:
     """Returns an exception for one finding. On a cluster that k8sha did not create, it is tied to the cluster's UID."""
+    keys |= dict(_pattern_of(offender, offender.cause))
     uid = _uid(offender.cluster, model)
-    keys = dict(_pattern_of(offender, offender.cause))
-    return Rule(
-        **keys,
-        cluster=offender.cluster,
-        uid=uid,
-        reason=reason,
-        owner=owner,
-        until=until,
-        versions=chart_versions.of(offender),
-    )
+    return Rule(**keys, cluster=offender.cluster, uid=uid, versions=chart_versions.of(offender))
 
 
 def rule_for_subjects(chosen: Sequence[Offender], model: ReportModel, **keys: Any) -> Rule:
@@ -388,11 +360,6 @@ def _uid(name: str, model: ReportModel) -> str:
     return uids[0] if name in foreign_clusters(model) and len(uids) == 1 else ""
 
 
-def rule_for_objects(chosen: Sequence[Problem], **keys: Any) -> Rule:
-    """Like `rule_for_problems`, for exactly the objects of the problems."""
-    return rule_for_problems(chosen, objects=sorted({problem.object for problem in chosen}), **keys)
-
-
 def rule_for_problems(chosen: Sequence[Problem], **keys: Any) -> Rule:
     """Returns one exception, with these further keys, for problems with the same cause and cluster."""
     first = chosen[0]
@@ -404,7 +371,7 @@ def rule_for_problems(chosen: Sequence[Problem], **keys: Any) -> Rule:
         for offender in problem.findings:
             is_other_object = rule.objects and not symptoms.is_about(offender, problem.object)
             is_implied = symptoms.is_implied(offender, problem.cause)
-            if is_other_object or not is_implied or _names_missing_object(offender):
+            if is_other_object or not is_implied or _is_detail(offender):
                 cause = "" if offender.code else offender.cause
                 patterns[offender.id] = _pattern_of(offender, cause)
 

@@ -5,8 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.upgrade import finding_texts
 from pytest_k8sha.results import chart_versions
-from pytest_k8sha.results.exceptions.rules import Rule, legacy_patterns
+from pytest_k8sha.results.exceptions.rules import Rule, matches
 from pytest_k8sha.results.findings import foreign_clusters, of_result, stable
 from pytest_k8sha.results.ownership import exposure
 from pytest_k8sha.results.ownership.teams import may_hide
@@ -81,10 +82,10 @@ def _why_no_finding(rule: Rule, model: ReportModel, applicable: list[Rule]) -> s
 
 
 def _why_subject_did_not_fail(rule: Rule, coverage: Coverage) -> str:
-    patterns = legacy_patterns(stable(rule.subject))
+    patterns = finding_texts.names(stable(rule.subject))
 
     def is_subject(name: str) -> bool:
-        return any(pattern.fullmatch(name) for pattern in patterns)
+        return any(matches(pattern, name) for pattern in patterns)
 
     if not coverage.in_scope(rule.subject):
         namespaces = ",".join(coverage.namespaces)

@@ -122,7 +122,8 @@ class Coverage:
 
     def lost_since(self, offender: Offender) -> list[str]:
         """Describes what the check could read when it reported an earlier finding, and cannot now."""
-        return [text for unread in self._unread for text in unread.lost_since(offender)]
+        refs = [offender.object, *offender.related]
+        return [text for now in self._unread for text in now.lost_since(refs, offender.unread)]
 
     def in_scope(self, subject: str) -> bool:
         """Whether ``--namespace`` includes everything that a subject, or an exception's pattern, can match."""

@@ -59,11 +59,8 @@ def _accepts(rule: Rule, entry: OpenFinding, *, foreign: bool) -> bool:
     if rule.needs_entry_for(finding):
         return False
 
-    if rule.cluster not in {"", finding.cluster} or rule.namespace not in {
-        "",
-        "*",
-        finding.namespace,
-    }:
+    is_in_namespace = rule.namespace in {"", "*", finding.namespace}
+    if rule.cluster not in {"", finding.cluster} or not is_in_namespace:
         return False
 
     # Only the id of the problem is stored. It is derived from the cluster, the object and the cause.

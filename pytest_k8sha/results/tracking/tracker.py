@@ -186,7 +186,16 @@ class Changes:
             elif id_ in since or self._may_have_been_omitted(finding):
                 self.unchanged.append(finding)
             else:
-                self.new.append(finding)
+                self.new.append(self._with_new_access(finding))
+
+    def _with_new_access(self, finding: Offender) -> Offender:
+        """Findings that differ only in their sources share an id. Returns one that is new by itself."""
+        if not (finding.targets and self._earlier):
+            return finding
+
+        earlier = [e.finding for e in self._earlier.values() if e.finding.name == finding.name]
+        sharing = [other for other in self._findings if other.id == finding.id]
+        return next((other for other in sharing if not match([other], earlier)), finding)
 
     def _may_have_been_omitted(self, finding: Offender) -> bool:
         """Whether the earlier record kept only a part of its check's findings, and their number has not grown."""

@@ -5,15 +5,15 @@ A narrow role lacks the same resources in every run. Only the difference counts,
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from functools import cache, lru_cache
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.listing.failed_lists import ERROR, NAMESPACED
 from pytest_k8sha.core.catalogue.check_index import prefixes_of
 from pytest_k8sha.core.catalogue.tags import Tag
 from pytest_k8sha.core.model import ObjectRef, Verdict
-from pytest_k8sha.core.text import plural_of
+from pytest_k8sha.core.upgrade import records as upgrade
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.model import Finding, Result
@@ -22,19 +22,6 @@ OTHER_SOURCE = "other source"
 """Stands for an inconclusive subject that is not an object of the API, such as a persona or a metrics server."""
 _USAGE_GROUP = "metrics.k8s.io"
 _USAGE_CHECKS = ("AVL-USE-", Tag.USAGE)
-
-
-class _EarlierFinding(Protocol):
-    """The part of `pytest_k8sha.results.findings.Offender` that is needed here. That module imports this one."""
-
-    @property
-    def object(self) -> ObjectRef | None: ...
-
-    @property
-    def related(self) -> tuple[ObjectRef, ...]: ...
-
-    @property
-    def unread(self) -> tuple[str, ...] | None: ...
 
 
 class Unread:
@@ -56,11 +43,21 @@ class Unread:
         resources = _relevant(self._check, groups, self._resources)
         return (*resources, OTHER_SOURCE) if self._sources else resources
 
-    def lost_since(self, finding: _EarlierFinding) -> list[str]:
-        """Describes what cannot be read now, and could be when an earlier finding was reported."""
+    def lost_since(
+        self, refs: Sequence[ObjectRef | None], earlier: Sequence[str] | None
+    ) -> list[str]:
+        """Describes what cannot be read now, and could be when a finding was reported.
+
+        ``refs`` are its object and the related ones, and ``earlier`` is what `for_objects` said then.
+        """
+        names = self.for_objects(refs) or ()
+        if earlier is None:
+            forbidden = [name for name in names if self._reasons.get(name) != ERROR]
+            earlier = upgrade.unread(forbidden, refs[0], NAMESPACED)
+
         lost = []
-        for name in self.for_objects([finding.object, *finding.related]) or ():
-            if not self._was_read(name, finding):
+        for name in names:
+            if name in earlier:
                 continue
             if name == OTHER_SOURCE:
                 subjects = [f.subject for f in self._sources if not f.accepted]
@@ -75,16 +72,6 @@ class Unread:
         named = [finding.subject for finding in self._sources if not finding.accepted]
         needed = [*_relevant(self._check, frozenset(), self._resources), *named]
         return any(self._reasons.get(name) == ERROR for name in needed)
-
-    def _was_read(self, name: str, finding: _EarlierFinding) -> bool:
-        if finding.unread is not None:
-            return name not in finding.unread
-
-        # An earlier release did not record it. Assume that it had no errors, and read the finding's own kind.
-        if self._reasons.get(name) == ERROR:
-            return True
-        plural = name.removeprefix(NAMESPACED).partition(".")[0]
-        return finding.object is not None and plural == plural_of(finding.object.kind).lower()
 
 
 def _is_source(finding: Finding) -> bool:

@@ -12,6 +12,7 @@ from pytest_k8sha.core.finding import NOT_APPLICABLE
 from pytest_k8sha.nightly.baseline import ClusterBaseline, changes
 from pytest_k8sha.nightly.history.cases import Cases
 from pytest_k8sha.results import exceptions, load
+from pytest_k8sha.results.exceptions.rules import FindingPattern
 from pytest_k8sha.results.findings import identify, offenders
 from pytest_k8sha.results.problems import problems
 from pytest_k8sha.results.tracking.compare import compare
@@ -187,7 +188,7 @@ def test_an_accepted_cluster_role_binding_stays_accepted_with_a_further_tenant(
 ):
     """With two tenants, its finding named the only other namespace."""
     user, code = "developer (ana)", "access-allowed:get secrets"
-    listed = exceptions.FindingPattern(check="TEN-ACC-001", subject=f"{user} in shop", code=code)
+    listed = FindingPattern(check="TEN-ACC-001", subject=f"{user} in shop", code=code)
     terms = {"reason": "known", "until": date(2999, 1, 1)}
     rule = exceptions.Rule(problem="excess-permissions", object=binding, findings=[listed], **terms)
     now = report(result("TEN-ACC-001", finding(f"{user} in several namespaces", "failed", code)))

@@ -21,31 +21,12 @@ if TYPE_CHECKING:
     import pytest
 
 
-class PluginStore:
-    """A store with only the three methods of earlier releases."""
-
-    location = "plugin://store"
-
-    def __init__(self, root: Path) -> None:
-        folder = FolderStore(root)
-        self.get, self.put, self.delete = folder.get, folder.put, folder.delete
-
-
 def fill(root: Path, nights: int = 3) -> None:
     for day in range(nights):
         night(root, day, checks({BUDGET: [WEB]}))
     Baseline(
         nights=[f"n{day}" for day in range(nights)], clusters={"prod": ClusterBaseline()}
     ).save(FolderStore(root))
-
-
-def test_a_store_without_a_listing_is_read_through_its_baseline(tmp_path: Path) -> None:
-    fill(tmp_path)
-    assert history.write_page(PluginStore(tmp_path)) == "history: plugin://store/history.html"
-    page = (tmp_path / "history.html").read_text()
-    assert all(
-        text in page for text in ("3 nights with data", "1 suggestion", "cannot list its objects")
-    )
 
 
 def test_trials_in_the_store_fill_the_table(tmp_path: Path) -> None:
@@ -74,7 +55,7 @@ def test_a_large_store_is_cut_to_its_newest_nights(
 
 def test_a_store_that_fails_or_hangs_gives_only_a_warning(tmp_path: Path) -> None:
     fill(tmp_path)
-    store, release = PluginStore(tmp_path), threading.Event()
+    store, release = FolderStore(tmp_path), threading.Event()
 
     def refuse(*_: object) -> None:
         raise EnvironmentFailure("access denied")

@@ -14,6 +14,7 @@ from click.testing import CliRunner
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.cli.schema import of
 from pytest_k8sha.core.errors import FileProblems
+from pytest_k8sha.core.model import OTHER_TENANTS
 from pytest_k8sha.results.exceptions import Rule, apply, read
 from pytest_k8sha.results.ownership.teams import select
 from pytest_k8sha.results.problems import problems
@@ -309,6 +310,33 @@ def test_a_rule_that_has_become_wider_is_news(site, is_accepted, examples, ports
         accept("TEN-NET-004")
 
     assert bool(site.alarm(allowed_by_policy(examples, ports))) == is_news
+
+
+@pytest.mark.parametrize("reference", ["network-not-isolated", "--all"])
+def test_accepting_a_whole_problem_accepts_no_further_port(site, reference):
+    known = allowed_by_policy("TCP 8080", "TCP 8080-8090")
+    site.night(known)
+    accept(reference)
+
+    assert not site.alarm(known, "--fail-on=any")
+    assert not site.alarm(allowed_by_policy("TCP 8080", "TCP 8080"), "--fail-on=any")
+    assert site.alarm(allowed_by_policy("TCP 8080", "every port"), "--fail-on=any")
+
+
+def test_a_source_that_gains_access_is_new_beside_a_known_one_with_its_id(site):
+    def open_to(*sources, closed=()):
+        targets = [f"{WEB}: TCP 80", *(f"except from tenant {name}" for name in closed)]
+        subjects = [f"tenant {source} → tenant shop" for source in sources]
+        fields = {"name": f"{OTHER_TENANTS} → tenant shop", "namespace": "shop", "targets": targets}
+        return [failure("TEN-NET-015", "ingress-from-all-namespaces:TCP 80", *subjects, **fields)]
+
+    site.night(open_to("bank", "zoo", closed=["lab"]))
+    assert not site.alarm(open_to("bank", "zoo", closed=["lab"]))
+
+    assert site.alarm(open_to("bank", "lab", "zoo"))
+    (body,) = site.hook.bodies
+    assert [f["subject"] for f in body["data"]["findings"]] == ["tenant lab → tenant shop"]
+    assert "- tenant lab → tenant shop" in body["text"]
 
 
 def test_an_exception_without_ports_still_accepts_its_connections(site):

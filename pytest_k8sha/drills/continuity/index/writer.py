@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from hashlib import sha256
-from typing import Protocol, runtime_checkable
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import EnvironmentFailure
@@ -13,6 +12,9 @@ from pytest_k8sha.core.safety import hash_chain, record_line
 from pytest_k8sha.core.safety.json_values import plain
 from pytest_k8sha.drills.continuity.index import entries
 from pytest_k8sha.drills.continuity.index.entries import Head
+
+if TYPE_CHECKING:
+    from pytest_k8sha.results.store import Store
 
 TIMEOUT = 120.0
 """Seconds for which an append competes with those of other runs."""
@@ -27,46 +29,20 @@ Do not edit or delete its files: `k8sha evidence pack` reports that as an irregu
 _EMPTY = Head(head=hash_chain.GENESIS, length=0)
 
 
-class _Store(Protocol):
-    location: str
-
-    def get(self, key: str) -> bytes | None: ...
-
-    def put(self, key: str, content: bytes) -> None: ...
-
-
-@runtime_checkable
-class SupportsCreation(Protocol):
-    """An optional method of a store. Without it, runs that start at the same time can lose entries of the index."""
-
-    def create(self, key: str, content: bytes) -> bool:
-        """Writes an object atomically unless it exists. Returns whether it was written."""
-
-
-@runtime_checkable
-class SupportsListing(Protocol):
-    """An optional method of a store. Without it, the history has only the nights and clusters of the baseline."""
-
-    def list_keys(self, folder: str) -> list[str]:
-        """Returns the keys of the objects at any depth below ``folder/``."""
-
-
 class IndexWriter:
     """Writes the index of a store. Each method raises `EnvironmentFailure` when the store fails.
 
-    ``head`` is that after the last entry of this writer. ``known_runs`` are the folders of runs, for a store that
-    cannot list its objects.
+    ``head`` is that after the last entry of this writer.
     """
 
-    def __init__(self, store: _Store, known_runs: Iterable[str] = ()) -> None:
+    def __init__(self, store: Store) -> None:
         self._store = store
-        self._known_runs = list(known_runs)
         self.head: Head | None = None
 
     @cached_property
     def has_conditional_writes(self) -> bool:
         """Whether the store refuses to create an object twice. Some S3 services ignore the condition."""
-        return not self._create(_README_KEY, _README) or not self._create(_README_KEY, _README)
+        return not all(self._store.create(_README_KEY, _README) for _ in range(2))
 
     def append(self, entry: entries.Entry) -> Head:
         """Adds an entry, and returns the new head. Starts the index if the store has none."""
@@ -97,7 +73,7 @@ class IndexWriter:
         if Head.parse(self._store.get(entries.HEAD_KEY)):
             return False
 
-        numbers = entries.numbers_of(self._keys(entries.FOLDER))
+        numbers = entries.numbers_of(self._store.list_keys(entries.FOLDER))
         contents = (self._store.get(entries.entry_key(number)) or b"" for number in numbers)
         lines = (record_line.parse(content.removesuffix(b"\n")) for content in contents)
         has_end = any(line and line["kind"] == entries.RunEnd.line_kind for line in lines)
@@ -116,7 +92,7 @@ class IndexWriter:
         data = plain(entry.model_dump(mode="json", exclude_none=True))
         line, content = hash_chain.new_line(last.length, last.head, entry.line_kind, data)
         key = entries.entry_key(last.length)
-        is_created = self._create(key, content)
+        is_created = self._store.create(key, content)
         if not self.has_conditional_writes:
             clock.pause(SETTLE)
             is_created = False
@@ -125,13 +101,6 @@ class IndexWriter:
         if is_created or self._store.get(key) == content:
             return Head(head=line["hash"], length=last.length + 1)
         return None
-
-    def _create(self, key: str, content: bytes) -> bool:
-        if isinstance(self._store, SupportsCreation):
-            return self._store.create(key, content)
-
-        self._store.put(key, content)
-        return True
 
     def _last(self) -> Head:
         """Returns the current head. If the last entries were deleted, it is still theirs, so that the gap stays."""
@@ -142,21 +111,16 @@ class IndexWriter:
 
     def _before_last_listed(self) -> Head:
         """Returns where to look for the last entry if ``head.json`` is missing. Only its length is valid."""
-        numbers = entries.numbers_of(self._keys(entries.FOLDER))
+        numbers = entries.numbers_of(self._store.list_keys(entries.FOLDER))
         return _EMPTY.model_copy(update={"length": max(numbers, default=0)})
 
     def _stored_runs(self) -> tuple[str, ...]:
-        folders = set(self._known_runs)
-        for key in [*self._keys(entries.NIGHTS), *self._keys(entries.DRILLS)]:
+        folders = set()
+        for key in [*self._store.list_keys(entries.NIGHTS), *self._store.list_keys(entries.DRILLS)]:
             parts = key.split("/")
             if len(parts) == 3 and parts[2].startswith("record"):
                 folders.add(f"{parts[0]}/{parts[1]}")
         return tuple(sorted(folders))
-
-    def _keys(self, folder: str) -> list[str]:
-        if not isinstance(self._store, SupportsListing):
-            return []
-        return self._store.list_keys(folder)
 
 
 def _hash_of(content: bytes) -> str:

@@ -34,6 +34,13 @@ class PlainStore:
     def put(self, key, content):
         self.objects[key] = content
 
+    def create(self, key, content):
+        self.put(key, content)
+        return True
+
+    def list_keys(self, folder):
+        return [key for key in list(self.objects) if key.startswith(f"{folder}/")]
+
 
 @pytest.fixture
 def bucket(monkeypatch):
