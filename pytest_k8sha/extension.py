@@ -5,7 +5,7 @@ Names are imported on first use, so that declaring a system imports no Kubernete
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -19,15 +19,12 @@ if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster as Cluster
     from pytest_k8sha.checks.availability.networking.ingress_certificates import (
         CertificateIssuer,
-        TlsHost,
     )
     from pytest_k8sha.checks.restore.databases.dump_restore import DumpRestore as DumpRestore
-    from pytest_k8sha.checks.restore.databases.dump_stores import DumpBucket
     from pytest_k8sha.checks.restore.databases.restorable import (
         RestorableDatabase as RestorableDatabase,
     )
     from pytest_k8sha.checks.restore.rebuild.support import RebuildSupport
-    from pytest_k8sha.checks.restore.volumes import ClaimSource
     from pytest_k8sha.clusters.cleanup.undo import UndoHandler as UndoHandler
     from pytest_k8sha.clusters.cleanup.undo import begin, end
     from pytest_k8sha.clusters.cluster import ConnectedCluster as ConnectedCluster
@@ -78,7 +75,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.safety.free_text import redact_text as redact_text
     from pytest_k8sha.core.verdicts.judge import Judge as Judge
     from pytest_k8sha.core.wait import eventually as eventually
-    from pytest_k8sha.experiments.backups.plan import ApplicationPlan, Plan, RestorePlanSection
+    from pytest_k8sha.experiments.backups.plan import RestorePlanSection
     from pytest_k8sha.experiments.databases.database import Connection as Connection
     from pytest_k8sha.experiments.databases.engine import Endpoint as Endpoint
     from pytest_k8sha.experiments.databases.engine import Engine as Engine
@@ -86,7 +83,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.experiments.databases.engine import Server as Server
     from pytest_k8sha.experiments.databases.engine import Session as Session
     from pytest_k8sha.experiments.databases.engine import Status as Status
-    from pytest_k8sha.experiments.databases.failover_trial import FailoverRemedies
     from pytest_k8sha.experiments.databases.operators import Database as Database
     from pytest_k8sha.experiments.databases.operators import DatabaseOperator as DatabaseOperator
     from pytest_k8sha.experiments.failover.plan import MechanismKind as MechanismKind
@@ -138,7 +134,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.models.network.address_ranges import RangeSource as RangeSource
     from pytest_k8sha.models.nodes.node_autoscalers import NodeAutoscaler as NodeAutoscaler
     from pytest_k8sha.models.nodes.node_bound_pods import NodeBoundPods
-    from pytest_k8sha.models.rbac.default_permissions import DefaultPermissions
     from pytest_k8sha.models.routes.ingress_classes import IngressController as IngressController
     from pytest_k8sha.models.routes.network_components import FlowRelay as FlowRelay
     from pytest_k8sha.models.routes.network_components import NetworkComponent as NetworkComponent
@@ -197,10 +192,7 @@ class AddOn:
     managed_services: Sequence[ManagedService] | Lazy = ()
     object_managers: Sequence[Callable[[Object, str], ObjectManager | None]] | Lazy = ()
     """Given an object and the name of the cluster's `ManagedService`, if any, returns what manages the object."""
-    status_rules: Sequence[Callable[..., Iterable[Finding]]] | Lazy = ()
-    """For a bundled system: given the state of a cluster and the findings of AVL-RUN-002, returns those to report."""
     public_bindings: Sequence[PublicBindings] | Lazy = ()
-    default_permissions: Sequence[DefaultPermissions] | Lazy = ()
     virtual_addresses: Sequence[VirtualAddressSystem] | Lazy = ()
     usage_support: Sequence[UsageSupport] | Lazy = ()
     """What it adds to the checks of resource usage, such as the number of pod addresses of a node."""
@@ -220,7 +212,6 @@ class DatabaseSystem:
 
     engines: Sequence[Engine] | Lazy = ()
     operators: Sequence[DatabaseOperator] | Lazy = ()
-    remedies: Sequence[FailoverRemedies] | Lazy = ()
     families: Sequence[Any] | Lazy = ()
     """How the built-in PostgreSQL support recognizes the pods of an operator."""
     switchover_kinds: Sequence[tuple[str, str]] | Lazy = ()
@@ -258,8 +249,6 @@ class IngressSystem:
     controllers: Sequence[IngressController] | Lazy = ()
     route_apis: Sequence[RouteAPI] | Lazy = ()
     certificate_issuers: Sequence[CertificateIssuer] | Lazy = ()
-    tls_hosts: Sequence[Callable[[Cluster, Sequence[str]], Iterable[TlsHost | Finding]]] | Lazy = ()
-    """Returns the hosts in some namespaces for which the system terminates TLS."""
     host_checks: Sequence[Callable[[Judge, Cluster, Tenant, Tenant], None]] | Lazy = ()
     """Checks that the routes of one tenant cannot take the host names of another."""
 
@@ -275,13 +264,8 @@ class StorageSystem:
     """
 
     plan_sections: Sequence[RestorePlanSection] | Lazy = ()
-    plan_validators: Sequence[Callable[[Plan], None]] | Lazy = ()
-    """Validates the files that a restore plan refers to, and raises `FileProblems`."""
-    claim_sources: Sequence[ClaimSource] | Lazy = ()
     backup_tools: Sequence[BackupTool] | Lazy = ()
     """Says which claims the system backs up on a schedule."""
-    dump_buckets: Sequence[Callable[[ApplicationPlan], DumpBucket]] | Lazy = ()
-    """Opens the bucket with the database dumps of an application."""
     ledger_stores: Sequence[LedgerStore] | Lazy = ()
 
 

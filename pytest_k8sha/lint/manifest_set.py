@@ -15,12 +15,11 @@ from pytest_k8sha.lint import kinds
 from pytest_k8sha.lint.engine import structure
 from pytest_k8sha.lint.engine.finding import Report
 from pytest_k8sha.lint.for_systems.custom_resources import (
-    MANIFEST_AUTOSCALERS,
     PASSIVE_RESOURCES,
-    ManifestAutoscaler,
 )
 from pytest_k8sha.models.rbac.access import Rule
 from pytest_k8sha.models.rbac.access_types import Pair
+from pytest_k8sha.models.workloads import keda
 from pytest_k8sha.models.workloads.custom_kinds import (
     WORKLOAD_KINDS,
     WorkloadKind,
@@ -102,8 +101,8 @@ class ManifestSet:
                 lists[manifest.kind].append(obj)
             elif manifest.kind == "Pod":
                 pods.append(obj)
-            elif custom and (autoscaler_kind := _autoscaler_kind(manifest)):
-                inventory.autoscalers += autoscaler_kind.autoscalers(obj)
+            elif (manifest.group, manifest.kind) == (keda.GROUP, keda.KIND):
+                inventory.autoscalers += keda.autoscalers(obj)
             elif template := _template(obj):
                 pods.append(_pod(obj, template))
             elif custom and not _is_passive(manifest):
@@ -228,13 +227,6 @@ def _is_custom_workload(manifest: Manifest) -> bool:
 def _is_custom(manifest: Manifest) -> bool:
     """Whether the object is a custom resource. The systems are loaded only if there is one."""
     return "." in manifest.group and not manifest.group.endswith(".k8s.io")
-
-
-def _autoscaler_kind(manifest: Manifest) -> ManifestAutoscaler | None:
-    key = manifest.group, manifest.kind
-    return next(
-        (entry for entry in MANIFEST_AUTOSCALERS if (entry.api_group, entry.kind) == key), None
-    )
 
 
 def _is_passive(manifest: Manifest) -> bool:

@@ -46,7 +46,7 @@ class BucketStore:
     """An S3 bucket. Uses boto3's default credentials, region and endpoint, such as ``AWS_ENDPOINT_URL``."""
 
     def __init__(self, location: str) -> None:
-        from pytest_k8sha.systems.s3.bucket import s3_client  # a folder does not need it
+        from pytest_k8sha.experiments.backups.buckets import s3_client  # a folder does not need it
 
         self.location = location.rstrip("/")
         self._bucket, self._prefix = split_bucket(location)

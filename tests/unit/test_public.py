@@ -108,8 +108,8 @@ def test_the_type_of_a_result_can_be_imported(method: str) -> None:
 
 
 def test_a_name_that_only_annotations_use_is_not_exported() -> None:
-    assert "DumpBucket" in inspect.getsource(extension)
-    assert not hasattr(extension, "DumpBucket")
+    assert "LedgerStore" in inspect.getsource(extension)
+    assert not hasattr(extension, "LedgerStore")
 
 
 def test_a_name_can_be_exported_under_another_one() -> None:

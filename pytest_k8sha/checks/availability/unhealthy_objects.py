@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.checks.availability import cluster_state, control_sets
@@ -13,20 +12,15 @@ from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.objects import group_of
 from pytest_k8sha.core.model import ObjectRef
-from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.text import listed
-from pytest_k8sha.models.diagnosis import findings, unknown_status
+from pytest_k8sha.models.diagnosis import findings, openshift, unknown_status
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
-    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.models.diagnosis.state import ClusterState
 
-STATUS_RULES: ExtensionPoint[Callable[[ClusterState, list[Finding]], Iterable[Finding]]] = (
-    ExtensionPoint("AddOn.status_rules", Callable)
-)
 
 _READS = (
     *FIXTURES["inventory"],
@@ -138,11 +132,7 @@ def check_status(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
     are one problem, and the copies of its ClusterServiceVersion are ignored.
     """
     state = cluster_state.read(cluster, namespaces)
-    reported = list(findings.of_status(state))
-    for rule in STATUS_RULES:
-        reported = list(rule(state, reported))
-
-    judge.add(reported)
+    judge.add(openshift.corrected(state, findings.of_status(state)))
     _judge_unread(state, judge)
 
     unknown = list(unknown_status.custom_resources(state))

@@ -2,18 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.checks.restore.controls import RESTORE
+from pytest_k8sha.checks.restore.coverage.creation import taken_at
 from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.errors import Inconclusive, K8shaError
 from pytest_k8sha.core.finding import Subject
-from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
+from pytest_k8sha.core.kubernetes.timestamps import seconds_of, seconds_or_zero
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.reason_code import MissingPrerequisite, ReasonCode
-from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.experiments.backups import helper_pod, real_restores
 from pytest_k8sha.experiments.backups.volumes import file_digests
 
@@ -29,20 +28,6 @@ WRITEBACK_DELAY = 60.0
 SOURCE = "/k8sha/source"
 RESTORED = "/k8sha/restored"
 MAX_SHOWN = 5
-
-
-@dataclass(frozen=True)
-class ClaimSource:
-    """A kind that a claim can name as its ``dataSource``. ``backup_time(cluster, name, namespace)`` returns when such
-    an object copied its data, in seconds since the epoch, or None if that is unknown."""
-
-    kind: str
-    backup_time: Callable[[ConnectedCluster, str, str], float | None]
-
-
-CLAIM_SOURCES: ExtensionPoint[ClaimSource] = ExtensionPoint(
-    "StorageSystem.claim_sources", ClaimSource
-)
 
 
 @check(
@@ -121,10 +106,12 @@ def _backup_time(cluster: ConnectedCluster, plan: VolumePlan, claim: Object) -> 
     if plan.taken:
         return plan.taken.timestamp()
 
-    for known in CLAIM_SOURCES:
-        if known.kind == source.get("kind"):
-            return known.backup_time(cluster, source["name"], plan.namespace)
-    return None
+    if source.get("kind") != "VolumeSnapshot":
+        return None
+
+    snapshots = cluster.resource("snapshot.storage.k8s.io/v1", "VolumeSnapshot")
+    snapshot = snapshots.find(source["name"], plan.namespace)
+    return seconds_of(taken_at(snapshot)) if snapshot else None
 
 
 def compare(

@@ -308,6 +308,8 @@ class RestorePlanSection:
     name: str
     model: type[BaseModel]
     description: str
+    check_files: Callable[[Any], None] = lambda _: None
+    """Gets the section, and raises `FileProblems` for the mistakes in the files that it refers to."""
 
 
 RESTORE_PLAN_SECTIONS: ExtensionPoint[RestorePlanSection] = ExtensionPoint(
@@ -343,11 +345,6 @@ def _plan_model(sections: tuple[RestorePlanSection, ...]) -> type[Plan]:
     return cast("type[Plan]", model)
 
 
-RESTORE_PLAN_VALIDATORS: ExtensionPoint[Callable[[Plan], None]] = ExtensionPoint(
-    "StorageSystem.plan_validators", Callable
-)
-
-
 def load(path: Path) -> Plan:
     """Reads a plan. Paths in it are relative to its folder. Raises `FileProblems` with all validation errors, including
     those of the files that it refers to."""
@@ -362,8 +359,9 @@ def load(path: Path) -> Plan:
     expected = "one mapping is expected, as `k8sha schema restore` describes"
     model = _plan_model(tuple(RESTORE_PLAN_SECTIONS))
     plan: Plan = placed(typed(path, model, expected=expected, further=problems), path.parent)
-    for validate in RESTORE_PLAN_VALIDATORS:
-        validate(plan)
+    for section in RESTORE_PLAN_SECTIONS:
+        if content := getattr(plan, section.name):
+            section.check_files(content)
 
     if plan.objectives.service:
         plan = _with_objectives_of_service(plan, path)

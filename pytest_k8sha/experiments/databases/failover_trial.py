@@ -15,7 +15,6 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated, WaitTimeout
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
-from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.wait import eventually, parallel_map, wait_at_most
 from pytest_k8sha.experiments.databases import faults
 from pytest_k8sha.experiments.databases.concurrent_writes import (
@@ -69,10 +68,9 @@ MAX_PARTITION = 600.0
 
 @dataclass(frozen=True)
 class FailoverRemedies:
-    """The remedies for a database product, whose name in reports is ``engine``: for a write ``outage`` that lasts too
-    long, for ``data_loss`` or split brain, and for a ``proxy`` that does not follow a failover."""
+    """The remedies for a write ``outage`` that lasts too long, for ``data_loss`` or split brain, and for a ``proxy``
+    that does not follow a failover."""
 
-    engine: str
     outage: str = "run two members or more, and let an operator promote one automatically"
     data_loss: str = "replicate each write before it is acknowledged"
     proxy: str = (
@@ -81,8 +79,13 @@ class FailoverRemedies:
     )
 
 
-FAILOVER_REMEDIES: ExtensionPoint[FailoverRemedies] = ExtensionPoint(
-    "DatabaseSystem.remedies", FailoverRemedies
+_POSTGRES_REMEDIES = FailoverRemedies(
+    outage="run two members or more, and let Patroni or an operator promote one automatically",
+    data_loss="run three members, so that writes continue while one is down; when both replicas are streaming, set "
+    "synchronous_standby_names to 'ANY 1 (*)', or the equivalent of the operator, and synchronous_commit to on",
+    proxy="in PgBouncer, connect to the Service for writes, and set server_login_retry = 1, server_connect_timeout = 3 "
+    "and server_lifetime = 10, so that it leaves a primary that was demoted (under Zalando's operator: in the template "
+    f"of your own spec.connectionPooler.dockerImage); otherwise {FailoverRemedies.proxy}",
 )
 
 
@@ -148,12 +151,7 @@ class Case:
     @property
     def remedies(self) -> FailoverRemedies:
         """The remedies that the server's settings suggest, or else those of its product, or else the general ones."""
-        matching = (
-            remedies
-            for remedies in FAILOVER_REMEDIES
-            if str(self).startswith(f"{remedies.engine} ")
-        )
-        general = next(matching, FailoverRemedies(""))
+        general = _POSTGRES_REMEDIES if str(self).startswith("PostgreSQL ") else FailoverRemedies()
         replication = self.replication
         if replication is None:
             return general

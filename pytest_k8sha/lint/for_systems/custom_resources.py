@@ -1,15 +1,10 @@
-"""The extension points through which a system tells ``k8sha lint`` what its controllers create."""
+"""The extension point through which a system tells ``k8sha lint`` what its controllers create."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.registry import ExtensionPoint
-
-if TYPE_CHECKING:
-    from pytest_k8sha.core.kubernetes.objects import Object
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -26,19 +21,6 @@ class PassiveResources:
     """Each matches in any API group."""
 
 
-@dataclass(frozen=True)
-class ManifestAutoscaler:
-    """A custom resource from which a controller generates HorizontalPodAutoscalers."""
-
-    api_group: str
-    kind: str
-    autoscalers: Callable[[Object], list[Object]]
-    """Returns the autoscalers for a manifest, whose fields may have any type."""
-
-
 PASSIVE_RESOURCES: ExtensionPoint[PassiveResources] = ExtensionPoint(
     "LintSupport.passive_resources", PassiveResources
-)
-MANIFEST_AUTOSCALERS: ExtensionPoint[ManifestAutoscaler] = ExtensionPoint(
-    "LintSupport.autoscalers", ManifestAutoscaler
 )

@@ -1,40 +1,30 @@
-"""The extension point through which a system tells ``k8sha lint`` the versions and fields of its custom resources."""
+"""The versions and fields of custom resources, which a system describes for ``k8sha lint`` in its ``fields.yaml``."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
-from functools import cached_property
+from functools import cache, cached_property
 from pathlib import Path
 from typing import Any
 
 from pytest_k8sha.core import yaml_io
-from pytest_k8sha.core.registry import ExtensionPoint
+from pytest_k8sha.core.registry import ExtensionPoint, System
 from pytest_k8sha.lint.api_versions import NotServed
 from pytest_k8sha.lint.engine.shapes import Shape, read_bundle
 
 
-@dataclass(frozen=True, eq=False)
 class ResourceFields:
-    """The fields of a system's custom resources.
+    """A ``fields.yaml``.
 
-    ``file`` has the ``spec`` of each kind in the notation of `read_bundle`. A field without a value may have any
-    type. Under ``versions`` it has the apiVersion that each kind is described for.
+    It has the ``spec`` of each kind in the notation of `read_bundle`. A field without a value may have any type. Under
+    ``versions`` it has the apiVersion that each kind is described for. ``unserved`` has the remedy for each API group
+    that looks like the system's, and that nothing serves.
     """
 
-    file: Path
-    groups: tuple[str, ...]
-    """The API groups of the system. One of its kinds in the wrong one of them is reported."""
-    unserved: Mapping[str, str] = field(default_factory=dict)
-    """API groups that look like the system's and that nothing serves, each with the remedy."""
-
-    @cached_property
-    def _data(self) -> dict[str, Any]:
-        return {
-            "shapes": {},
-            "unchecked": [],
-            **_with_any(yaml_io.load(self.file.read_text(), scalars="k8sha")),
-        }
+    def __init__(self, file: Path) -> None:
+        content = _with_any(yaml_io.load(file.read_text(), scalars="k8sha"))
+        self._data: dict[str, Any] = {"shapes": {}, "unchecked": [], **content}
+        self.unserved: Mapping[str, str] = content.get("unserved", {})
 
     @property
     def versions(self) -> dict[str, str]:
@@ -51,23 +41,29 @@ class ResourceFields:
         return read_bundle(self._data, "").kinds
 
 
-RESOURCE_FIELDS: ExtensionPoint[ResourceFields] = ExtensionPoint(
-    "LintSupport.resource_fields", ResourceFields
-)
-
+DESCRIBED_GROUPS: ExtensionPoint[str] = ExtensionPoint("LintSupport.described_groups", str)
 FILE_KINDS: ExtensionPoint[tuple[str, str]] = ExtensionPoint("LintSupport.file_kinds", tuple)
+
+
+@cache
+def fields_of(system: System) -> ResourceFields:
+    return ResourceFields(system.fixtures.with_name("fields.yaml"))
 
 
 def describe(version: str, kind: str) -> tuple[NotServed | None, Shape | None]:
     """Returns why a custom resource is not served, and the shape of its ``spec``. Either is None if no system knows.
     Another version of the right group is not judged, because a release may add one."""
     group = version.rpartition("/")[0]
-    for entry in RESOURCE_FIELDS:
+    for system, described in DESCRIBED_GROUPS.items():
+        if described != group:
+            continue
+
+        entry = fields_of(system)
         if group in entry.unserved:
             message = f"neither Kubernetes nor a current add-on serves {group}, so no controller acts on the object"
             return NotServed("apiVersion", message, entry.unserved[group]), None
 
-        if group in entry.groups and (served := entry.versions.get(kind)):
+        if served := entry.versions.get(kind):
             if not served.startswith(f"{group}/"):
                 problem = NotServed(
                     "apiVersion", f"{group} has no kind {kind}", f"write apiVersion: {served}"

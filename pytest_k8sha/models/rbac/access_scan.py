@@ -6,9 +6,9 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.models.rbac import openshift
 from pytest_k8sha.models.rbac.access_types import Pair
 from pytest_k8sha.models.rbac.authorizers import Authorizers
-from pytest_k8sha.models.rbac.default_permissions import DEFAULT_PERMISSIONS
 
 if TYPE_CHECKING:
     from pytest_k8sha.models.tenants.tenant import Persona
@@ -54,10 +54,7 @@ class Scan:
         by_reason: dict[str, list[Pair]] = {}
         for pair, first in self.allowed:
             for reason in self.bindings.get(pair) or [first]:
-                is_default = any(
-                    distro.is_default(pair.verb, pair.what, reason)
-                    for distro in DEFAULT_PERMISSIONS
-                )
+                is_default = openshift.is_default(pair.verb, pair.what, reason)
                 if not (leave_out(pair) or is_default):
                     by_reason.setdefault(reason, []).append(pair)
         return by_reason

@@ -13,8 +13,9 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
 from pytest_k8sha.core.kubernetes.selectors import selects
 from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.models.rbac import openshift
 from pytest_k8sha.models.rbac.access_types import READING, Pair
-from pytest_k8sha.models.rbac.default_permissions import DEFAULT_PERMISSIONS, WithDistributions
+from pytest_k8sha.models.rbac.default_permissions import WithDistributions
 from pytest_k8sha.models.rbac.grants import DEFAULT_BINDINGS, format_rule
 from pytest_k8sha.models.rbac.rbac_rules import ANONYMOUS, API_VERSION, UNAUTHENTICATED
 
@@ -139,7 +140,7 @@ def is_default_rule(rule: Object, subject: str, namespace: str) -> bool:
     """Whether a rule grants only what Kubernetes and its distributions grant to everybody. ``namespace`` is that of the
     RoleBinding, and empty for a ClusterRoleBinding."""
     verbs = rule.get("verbs") or []
-    public = PUBLIC_PATHS.union(*(distro.paths for distro in DEFAULT_PERMISSIONS))
+    public = PUBLIC_PATHS | openshift.PATHS
     if not namespace:  # non-resource URLs have no effect in a RoleBinding
         for url in rule.get("nonResourceURLs") or []:
             first_segment = url.removeprefix("/").partition("/")[0]
@@ -166,10 +167,7 @@ def _is_default(pair: Pair, subject: str, namespace: str) -> bool:
     # PodSecurityPolicy was removed in Kubernetes 1.25. EKS bound one to all users.
     if pair.resource == "podsecuritypolicies":
         return True
-    if any(
-        d.grants_by_default(pair.verb, pair.what, namespace, anonymous=anonymous)
-        for d in DEFAULT_PERMISSIONS
-    ):
+    if openshift.grants_by_default(pair.verb, pair.what, namespace, anonymous=anonymous):
         return True
 
     # Add-ons publish their version or CA bundle to all users in a named ConfigMap.

@@ -126,7 +126,7 @@ class Inventory(Contents):
         if scaler is not None:
             return min_active_replicas(scaler)
 
-        _, minimum = scale_to_zero.scaler_of(workload) or (None, None)
+        minimum = scale_to_zero.knative_minimum(workload)
         if minimum is None:
             return workload.replicas
         return max(1, minimum)

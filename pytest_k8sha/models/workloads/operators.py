@@ -2,49 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.core.kubernetes.objects import Object, group_of, value_at
+from pytest_k8sha.core.kubernetes.objects import group_of, value_at
 from pytest_k8sha.core.registry import ExtensionPoint
 
 if TYPE_CHECKING:
-    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.models.workloads.custom_kinds import WorkloadKind
     from pytest_k8sha.models.workloads.indexes import Indexes
     from pytest_k8sha.models.workloads.workload import Workload
-
-
-@dataclass(frozen=True, kw_only=True)
-class AutoscalerGenerator:
-    """A system that generates HorizontalPodAutoscalers from a custom resource, and itself scales between 0 and 1."""
-
-    name: str
-    api_group: str
-    kind: str
-    plural: str
-    source_name: Callable[[Object], str]
-    """Returns the name of the custom resource that an autoscaler is generated from; empty for any other autoscaler."""
-    fields: Mapping[str, str]
-    """The path in the custom resource for each field of an autoscaler. The one for ``spec.minReplicas`` is required,
-    and its value defaults to 0."""
-    problems: Callable[[Object], Iterable[Finding]]
-    """Returns a failed finding for each problem of a custom resource that the status of its autoscaler does not show.
-    Their observations, codes and remedies are combined into the finding of the autoscaler."""
-    shared_target_remedy: str
-    """The remedy if another autoscaler has the same target."""
-
-
-@dataclass(frozen=True)
-class WorkloadScaler:
-    """A system that scales workloads without a HorizontalPodAutoscaler."""
-
-    name: str
-    minimum: Callable[[Workload], int | None]
-    """Returns the lower scale bound of a workload; None for a workload that this system does not scale."""
-    minimum_remedy: str
-    """How to raise that bound, with the placeholder ``{replicas}``."""
 
 
 @dataclass(frozen=True)
@@ -75,8 +43,6 @@ class WorkloadOperator:
     """The resources whose pods serve one node, and never move to another."""
     workload_kinds: tuple[WorkloadKind, ...] = ()
     """Its custom resources with a pod template, to which the workload checks apply."""
-    autoscaler_generator: AutoscalerGenerator | None = None
-    scaler: WorkloadScaler | None = None
     auxiliary_pods: tuple[tuple[str, str], ...] = ()
     """The resources whose pods the operator creates again, and no running workload needs. Their loss is not judged."""
 

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Concatenate
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.finding import Finding, Location
 from pytest_k8sha.core.kubernetes.owners import controller, owner_of
-from pytest_k8sha.models.workloads import managers, operators, scale_to_zero
+from pytest_k8sha.models.workloads import keda, managers, operators, scale_to_zero
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
@@ -87,7 +87,7 @@ def for_autoscaler(scaler: Object, remedy: str) -> str:
     if not source:
         return remedy
 
-    for field, source_field in source.generator.fields.items():
+    for field, source_field in keda.FIELDS.items():
         remedy = remedy.replace(field, source_field)
 
     # Such a remedy changes the workload or a webhook, not the autoscaler.

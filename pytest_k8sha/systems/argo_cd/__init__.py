@@ -1,6 +1,6 @@
 """Support for the ApplicationSets of Argo CD. The system ``gitops`` recognizes the objects that Argo CD applies."""
 
-from pytest_k8sha.extension import AddOn, Lazy, LintSupport, ReadRule, SingletonProgram, System
+from pytest_k8sha.extension import AddOn, LintSupport, ReadRule, SingletonProgram, System
 
 SYSTEM = System(
     "Argo CD ApplicationSet",
@@ -9,6 +9,6 @@ SYSTEM = System(
     provides=[
         # Argo CD gives it an in-memory database.
         AddOn(singleton_programs=[SingletonProgram("dex", "rundex")]),
-        LintSupport(resource_fields=Lazy.part(".resource_fields:RESOURCE_FIELDS")),
+        LintSupport(described_groups=["argoproj.io"]),
     ],
 )

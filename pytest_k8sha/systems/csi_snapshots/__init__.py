@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from pytest_k8sha.extension import AddOn, Lazy, ReadinessRule, ReadRule, StorageSystem, System
+from pytest_k8sha.extension import AddOn, ReadinessRule, ReadRule, System
 
 
 def _ready_to_use(status: dict[str, Any]) -> tuple[bool, str]:
@@ -21,8 +21,5 @@ SYSTEM = System(
     "CSI volume snapshots",
     __name__,
     reads=[ReadRule("snapshot.storage.k8s.io", ["*"], ["restore"])],
-    provides=[
-        AddOn(readiness_rules=_READINESS_RULES),
-        StorageSystem(claim_sources=Lazy.part(".snapshots:CLAIM_SOURCES")),
-    ],
+    provides=[AddOn(readiness_rules=_READINESS_RULES)],
 )

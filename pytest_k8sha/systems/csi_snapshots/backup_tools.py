@@ -7,7 +7,11 @@ from dataclasses import replace
 from itertools import pairwise
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.restore.coverage.creation import awaiting_first_backup, is_recreated
+from pytest_k8sha.checks.restore.coverage.creation import (
+    awaiting_first_backup,
+    is_recreated,
+    taken_at,
+)
 from pytest_k8sha.checks.restore.coverage.recency import recency
 from pytest_k8sha.checks.restore.coverage.stores import stores_of
 from pytest_k8sha.core.durations import DAY, HOUR
@@ -103,12 +107,6 @@ def _with_restore(answer: Coverage, copies: Sequence[Claim]) -> Coverage:
 def _source(snapshot: Object) -> tuple[str, str]:
     claim_name = value_at(snapshot, "spec.source.persistentVolumeClaimName")
     return snapshot["metadata"]["namespace"], claim_name
-
-
-def taken_at(snapshot: Object) -> str:
-    """Returns when the snapshot was taken according to the driver, or else when the object was created."""
-    taken = value_at(snapshot, "status.creationTime")
-    return str(taken or snapshot["metadata"]["creationTimestamp"])
 
 
 def _is_usable(snapshot: Object) -> bool:

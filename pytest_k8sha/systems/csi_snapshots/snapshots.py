@@ -6,8 +6,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.checks.restore.controls import BACKUP
-from pytest_k8sha.checks.restore.coverage.creation import created_at, is_newer
-from pytest_k8sha.checks.restore.volumes import ClaimSource
+from pytest_k8sha.checks.restore.coverage.creation import created_at, is_newer, taken_at
 from pytest_k8sha.core.durations import HOUR, format_hours
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
@@ -23,7 +22,6 @@ from pytest_k8sha.extension import (
     name_of,
     redact_text,
 )
-from pytest_k8sha.systems.csi_snapshots.backup_tools import taken_at
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import ConnectedCluster, Judge, Object
@@ -210,12 +208,3 @@ def _snapshot_problems(
 
 def creation_time(snapshot: Object) -> float:
     return seconds_of(taken_at(snapshot))
-
-
-def _backup_time(cluster: ConnectedCluster, name: str, namespace: str) -> float | None:
-    """Returns when the VolumeSnapshot was taken that a claim was restored from."""
-    snapshot = cluster.resource(API, "VolumeSnapshot").find(name, namespace)
-    return creation_time(snapshot) if snapshot else None
-
-
-CLAIM_SOURCES = [ClaimSource("VolumeSnapshot", _backup_time)]

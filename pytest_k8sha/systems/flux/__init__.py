@@ -1,6 +1,6 @@
 """Support for Flux as a federation engine. The system ``gitops`` recognizes the objects that Flux applies."""
 
-from pytest_k8sha.extension import Lazy, LintSupport, ReadRule, System
+from pytest_k8sha.extension import LintSupport, ReadRule, System
 
 SYSTEM = System(
     "Flux",
@@ -15,5 +15,7 @@ SYSTEM = System(
             ["restore"],
         ),
     ],
-    provides=[LintSupport(resource_fields=Lazy.part(".resource_fields:RESOURCE_FIELDS"))],
+    provides=[
+        LintSupport(described_groups=["kustomize.toolkit.fluxcd.io", "helm.toolkit.fluxcd.io"])
+    ],
 )

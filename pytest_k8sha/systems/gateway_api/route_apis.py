@@ -7,20 +7,17 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.checks.availability.networking.route_controllers import RouteControllers
 from pytest_k8sha.extension import RouteAPI
-from pytest_k8sha.models.workloads import inventory
-from pytest_k8sha.systems.gateway_api.objects import GROUP, ROUTES, GatewayObjects, skipped_routes
-from pytest_k8sha.systems.gateway_api.references import references
+from pytest_k8sha.models.routes.gateway_references import references
+from pytest_k8sha.models.routes.gateways import (
+    GROUP,
+    ROUTES,
+    gateway_objects,
+    skipped_routes,
+)
 from pytest_k8sha.systems.gateway_api.served_gateways import served_gateways
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import ConnectedCluster, Finding
-
-
-def gateway_objects(cluster: ConnectedCluster, namespaces: Collection[str]) -> GatewayObjects:
-    """Returns the Gateway API objects in the given namespaces, or else in all but the system namespaces."""
-    return GatewayObjects(
-        cluster.snapshot.of_kind, lambda namespace: inventory.is_judged(namespace, namespaces)
-    )
 
 
 def check_references(cluster: ConnectedCluster, namespaces: Collection[str]) -> list[Finding]:

@@ -14,19 +14,19 @@ from pytest_k8sha.checks.tenancy.forbidden_requests import Attempt, positive_con
 from pytest_k8sha.core.kubernetes.objects import namespace_of
 from pytest_k8sha.extension import Inconclusive, name_of, nonce
 from pytest_k8sha.models.rbac.writers import report_no_writer, writer
-from pytest_k8sha.models.tenants.subjects import about_namespace
-from pytest_k8sha.models.workloads.model import subject
-from pytest_k8sha.systems.gateway_api.objects import (
+from pytest_k8sha.models.routes.gateways import (
     GROUP,
     HOSTNAME_ROUTES,
     PARENTS,
     GatewayObjects,
     mapping,
 )
+from pytest_k8sha.models.tenants.subjects import about_namespace
+from pytest_k8sha.models.workloads.model import subject
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import ConnectedCluster, Judge, Kind, Object, Tenant
-    from pytest_k8sha.systems.gateway_api.objects import Listener
+    from pytest_k8sha.models.routes.gateways import Listener
 
 
 NO_GATEWAY = {"name": "k8sha-nonexistent"}

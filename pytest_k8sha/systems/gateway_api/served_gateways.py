@@ -10,11 +10,11 @@ from pytest_k8sha.checks.availability.networking.route_controllers import Served
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 from pytest_k8sha.extension import Inconclusive, ObjectRef, condition, value_at
-from pytest_k8sha.systems.gateway_api.objects import GROUP
+from pytest_k8sha.models.routes.gateways import GROUP
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Object
-    from pytest_k8sha.systems.gateway_api.objects import GatewayObjects
+    from pytest_k8sha.models.routes.gateways import GatewayObjects
 
 CONTROLLER_LABELS = {
     "gateway.envoyproxy.io/gatewayclass-controller": {"control-plane": "envoy-gateway"},

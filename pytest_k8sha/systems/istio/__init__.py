@@ -2,7 +2,6 @@
 
 from pytest_k8sha.extension import (
     AddOn,
-    Lazy,
     LintSupport,
     PassiveResources,
     ReadinessRule,
@@ -54,7 +53,7 @@ SYSTEM = System(
         LintSupport(
             passive_resources=[PassiveResources(api_groups=("istio.io",))],
             file_kinds=[("install.istio.io", "IstioOperator")],
-            resource_fields=Lazy.part(".resource_fields:RESOURCE_FIELDS"),
+            described_groups=["networking.istio.io", "security.istio.io"],
         ),
     ],
 )

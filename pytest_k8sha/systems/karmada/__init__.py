@@ -30,6 +30,6 @@ SYSTEM = System(
     provides=[
         AddOn(drift_rules=[_DRIFT]),
         Lazy("LintRules", ".failover_rules:LINT_RULES"),
-        LintSupport(resource_fields=Lazy.part(".resource_fields:RESOURCE_FIELDS")),
+        LintSupport(described_groups=["policy.karmada.io"]),
     ],
 )

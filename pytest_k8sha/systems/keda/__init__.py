@@ -1,6 +1,6 @@
 """Support for KEDA."""
 
-from pytest_k8sha.extension import AddOn, Lazy, LintSupport, PassiveResources, ReadRule, System
+from pytest_k8sha.extension import AddOn, LintSupport, PassiveResources, ReadRule, System
 
 SYSTEM = System(
     "KEDA",
@@ -8,9 +8,6 @@ SYSTEM = System(
     reads=[ReadRule("keda.sh", ["scaledobjects"], ["availability"])],
     provides=[
         AddOn(namespaces=["keda"]),
-        LintSupport(
-            passive_resources=[PassiveResources(api_groups=("keda.sh",))],
-            autoscalers=Lazy.part(".manifest_autoscalers:MANIFEST_AUTOSCALERS"),
-        ),
+        LintSupport(passive_resources=[PassiveResources(api_groups=("keda.sh",))]),
     ],
 )

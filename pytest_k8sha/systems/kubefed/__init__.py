@@ -1,6 +1,6 @@
 """Support for KubeFed."""
 
-from pytest_k8sha.extension import Lazy, LintSupport, ReadRule, System
+from pytest_k8sha.extension import LintSupport, ReadRule, System
 
 FEDERATED = [
     f"federated{plural}"
@@ -24,5 +24,14 @@ SYSTEM = System(
         # A FederatedSecret contains its values.
         ReadRule("types.kubefed.io", FEDERATED, ["failover"]),
     ],
-    provides=[LintSupport(resource_fields=Lazy.part(".resource_fields:RESOURCE_FIELDS"))],
+    provides=[
+        LintSupport(
+            described_groups=[
+                "types.kubefed.io",
+                "core.kubefed.io",
+                "scheduling.kubefed.io",
+                "federation.k8s.io",
+            ]
+        )
+    ],
 )

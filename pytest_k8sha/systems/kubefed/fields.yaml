@@ -4,6 +4,10 @@ versions:
     FederatedConfigMap, FederatedSecret, FederatedNamespace, FederatedServiceAccount, FederatedClusterRole]
   core.kubefed.io/v1beta1: [KubeFedCluster]
   scheduling.kubefed.io/v1alpha1: [ReplicaSchedulingPreference]
+unserved:
+  federation.k8s.io: >-
+    use the resources of a federation engine, such as a PropagationPolicy of Karmada; to test a failover of your own,
+    describe it in a failover plan (k8sha schema failover)
 shapes:
   federated:
     template:

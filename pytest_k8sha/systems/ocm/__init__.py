@@ -1,6 +1,6 @@
 """Support for Open Cluster Management."""
 
-from pytest_k8sha.extension import Lazy, LintSupport, ReadRule, System
+from pytest_k8sha.extension import LintSupport, ReadRule, System
 
 _CLUSTER_RESOURCES = ["managedclusters", "managedclustersetbindings", "placements"]
 
@@ -15,5 +15,12 @@ SYSTEM = System(
             ["failover"],
         ),
     ],
-    provides=[LintSupport(resource_fields=Lazy.part(".resource_fields:RESOURCE_FIELDS"))],
+    provides=[
+        LintSupport(
+            described_groups=[
+                "cluster.open-cluster-management.io",
+                "work.open-cluster-management.io",
+            ]
+        )
+    ],
 )

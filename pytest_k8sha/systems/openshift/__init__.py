@@ -1,6 +1,6 @@
 """Support for OpenShift."""
 
-from pytest_k8sha.extension import AddOn, Lazy, PublicBindings, ReadRule, System
+from pytest_k8sha.extension import AddOn, PublicBindings, ReadRule, System
 
 SYSTEM = System(
     "OpenShift",
@@ -8,9 +8,7 @@ SYSTEM = System(
     reads=[ReadRule("network.openshift.io", ["egressnetworkpolicies"], ["tenancy"])],
     provides=[
         AddOn(
-            default_permissions=Lazy.part(".default_permissions:DEFAULT_PERMISSIONS"),
             managed_namespaces=["openshift-*"],
-            status_rules=Lazy.part(".status_rules:STATUS_RULES"),
             public_bindings=[
                 PublicBindings(
                     roles={"basic-user": ("Group system:authenticated",)},

@@ -9,7 +9,6 @@ SYSTEM = System(
         DatabaseSystem(
             operators=Lazy.part(".database:DATABASE_OPERATORS"),
             engines=Lazy.part(".database:ENGINE"),
-            remedies=Lazy.part(".failover_remedies:FAILOVER_REMEDIES"),
         ),
         StorageSystem(plan_sections=Lazy.part(".recovery.plan:RESTORE_PLAN_SECTIONS")),
         Lazy("Check", ".recovery.checks:CHECKS"),

@@ -14,11 +14,18 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.durations import DAY, format_hours
 from pytest_k8sha.core.reason_code import MissingPrerequisite, ReasonCode
 from pytest_k8sha.core.verdicts.judge import about
+from pytest_k8sha.experiments.backups.buckets import (
+    NO_OBJECT_LOCK,
+    S3,
+    Care,
+    Item,
+    Retention,
+    opened,
+)
 from pytest_k8sha.experiments.probes.interval import Interval
 from pytest_k8sha.experiments.probes.thresholds import check_age
 from pytest_k8sha.extension import Cause, Inconclusive, check
 from pytest_k8sha.systems.s3 import object_lock
-from pytest_k8sha.systems.s3.bucket import NO_OBJECT_LOCK, S3, Care, Item, Retention, opened
 
 if TYPE_CHECKING:
     from pytest_k8sha.experiments.backups.plan import ObjectStorePlan

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.durations import DAY, HOUR
-from pytest_k8sha.systems.s3.bucket import Care, Item, Retention
+from pytest_k8sha.experiments.backups.buckets import Care, Item, Retention
 
 if TYPE_CHECKING:
     from pytest_k8sha.experiments.backups.plan import ObjectStorePlan

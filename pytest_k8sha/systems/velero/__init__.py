@@ -37,10 +37,7 @@ SYSTEM = System(
                 ),
             ],
         ),
-        StorageSystem(
-            plan_sections=Lazy.part(".restore_plan_sections:RESTORE_PLAN_SECTIONS"),
-            plan_validators=Lazy.part(".restore_plan_validators:RESTORE_PLAN_VALIDATORS"),
-        ),
+        StorageSystem(plan_sections=Lazy.part(".restore_plan_sections:RESTORE_PLAN_SECTIONS")),
         Lazy("UndoHandler", ".operations:UNDO_HANDLERS"),
     ],
 )

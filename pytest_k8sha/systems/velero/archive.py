@@ -18,10 +18,10 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.core.errors import FileProblem
 from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
+from pytest_k8sha.experiments.backups.buckets import Bucket, Item, opened
 from pytest_k8sha.experiments.backups.manifests import archive
 from pytest_k8sha.experiments.backups.manifests.backup import without_computed_endpoints
 from pytest_k8sha.extension import FileProblems, Inconclusive, ObjectRef, labels_of
-from pytest_k8sha.systems.s3.bucket import Bucket, Item, opened
 from pytest_k8sha.systems.velero.template import Choice, includes
 
 if TYPE_CHECKING:

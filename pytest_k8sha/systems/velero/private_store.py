@@ -17,8 +17,8 @@ from typing import Any
 from urllib.parse import parse_qsl, unquote, urlsplit
 from xml.sax.saxutils import escape
 
+from pytest_k8sha.experiments.backups.buckets import opened
 from pytest_k8sha.experiments.backups.plan import ObjectStorePlan
-from pytest_k8sha.systems.s3.bucket import opened
 
 _BUCKET = "backup"
 

@@ -106,4 +106,13 @@ class VeleroPlan(PlanModel):
         return self
 
 
-RESTORE_PLAN_SECTIONS = [RestorePlanSection("velero", VeleroPlan, "Velero backups")]
+def _check_modifiers(plan: VeleroPlan) -> None:
+    if plan.modifiers:
+        from pytest_k8sha.systems.velero import modifiers  # most plans have none
+
+        modifiers.load(plan.modifiers)
+
+
+RESTORE_PLAN_SECTIONS = [
+    RestorePlanSection("velero", VeleroPlan, "Velero backups", _check_modifiers)
+]

@@ -13,9 +13,9 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import Verdict, nonce
 from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.experiments.backups.buckets import S3
 from pytest_k8sha.experiments.backups.plan import ObjectStorePlan
 from pytest_k8sha.systems.s3 import checks as object_store
-from pytest_k8sha.systems.s3.bucket import S3
 from tests import detection
 from tests.integration.helpers.s3 import KEYS, REGION, minio, service, use_credentials
 

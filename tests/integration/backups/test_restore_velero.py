@@ -30,8 +30,8 @@ from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.experiments.backups import plan
+from pytest_k8sha.experiments.backups.buckets import opened
 from pytest_k8sha.models.backups.tools import THEN_BACK_UP
-from pytest_k8sha.systems.s3.bucket import opened
 from pytest_k8sha.systems.velero import SYSTEM as VELERO_SYSTEM
 from pytest_k8sha.systems.velero import archive, server, trial_restore
 from pytest_k8sha.systems.velero.archive import API

@@ -18,10 +18,10 @@ from pytest_k8sha.core.notifications import delivery, receivers
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.core.wait import parallel_map
+from pytest_k8sha.experiments.backups.buckets import s3_client
 from pytest_k8sha.experiments.probes import one_shot
 from pytest_k8sha.experiments.probes.target import Target
 from pytest_k8sha.systems.prometheus.sigv4 import Signer
-from pytest_k8sha.systems.s3.bucket import s3_client
 from tests.beside import served
 from tests.json_server import JsonServer, client_of
 

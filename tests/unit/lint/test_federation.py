@@ -10,18 +10,14 @@ import pytest
 from pytest_k8sha.core.registry import systems
 from pytest_k8sha.lint import reference
 from pytest_k8sha.lint.engine.shapes import Shape, from_openapi
+from pytest_k8sha.lint.for_systems.resource_fields import fields_of
 from pytest_k8sha.lint.linter import Result, lint
 from pytest_k8sha.lint.sources import files
-from pytest_k8sha.systems.argo_cd import resource_fields as argo_cd
-from pytest_k8sha.systems.flux import resource_fields as flux
-from pytest_k8sha.systems.karmada import resource_fields as karmada
-from pytest_k8sha.systems.kubefed import resource_fields as kubefed
-from pytest_k8sha.systems.ocm import resource_fields as ocm
 from tests import third_party
 
 RULES = [rule for rule in reference.rules() if "LNT-020" <= rule.id <= "LNT-026"]
 
-FIELDS = {"argo_cd": argo_cd, "flux": flux, "karmada": karmada, "kubefed": kubefed, "ocm": ocm}
+FIELDS = ("argo_cd", "flux", "karmada", "kubefed", "ocm")
 GOOD = {
     name: (system.fixtures / "good.yaml").read_text()
     for system in systems()
@@ -405,7 +401,8 @@ def _differences(ours: Shape, real: Shape, path: str) -> list[str]:
 
 @pytest.mark.parametrize("name", FIELDS)
 def test_the_field_names_are_those_of_the_real_crds(name: str) -> None:
-    (fields,), schemas = FIELDS[name].RESOURCE_FIELDS, dict[tuple[str, str], Any]()
+    system = next(system for system in systems() if system.package.endswith(f".{name}"))
+    fields, schemas = fields_of(system), dict[tuple[str, str], Any]()
     file = third_party.data(f"crds/{name.replace('_', '-')}.yaml")
     for spec in (crd["spec"] for crd in third_party.documents(file)):
         for version in spec["versions"]:

@@ -10,7 +10,7 @@ from pytest_k8sha.lint.manifest_rules import route_rules
 from pytest_k8sha.lint.manifest_set import ManifestSet
 from pytest_k8sha.lint.sources import objects
 from pytest_k8sha.lint.sources.files import Text
-from pytest_k8sha.systems.gateway_api.objects import GatewayObjects
+from pytest_k8sha.models.routes.gateways import GatewayObjects
 from tests import rewording
 
 API = "gateway.networking.k8s.io/v1"

@@ -24,14 +24,15 @@ from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.durations import DAY
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, RequestError
 from pytest_k8sha.core.finding import Finding, Subject, ref_of
-from pytest_k8sha.core.kubernetes.objects import Object, value_at
+from pytest_k8sha.core.kubernetes.objects import Object, namespace_of, value_at
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.network import api_only
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.experiments.probes.cluster_health import control_plane
+from pytest_k8sha.models.routes import gateways as gateway_api
+from pytest_k8sha.models.routes.gateways import GatewayObjects, gateway_objects
 from pytest_k8sha.models.routes.ingress_classes import INGRESS_CONTROLLERS, classes, controller_of
-from pytest_k8sha.models.routes.route_apis import ROUTE_APIS
 from pytest_k8sha.models.workloads import partial_inventory
 from pytest_k8sha.models.workloads.model import subject
 
@@ -101,7 +102,7 @@ class TlsHost:
     @property
     def is_listener(self) -> bool:
         """Whether ``ingress`` names a listener of the Gateway API."""
-        return any(self.controller == api.api_group for api in ROUTE_APIS)
+        return self.controller == gateway_api.GROUP
 
     @property
     def endpoint(self) -> str:
@@ -150,10 +151,41 @@ class CertificateSources:
     """The resources of `CERTIFICATE_ISSUERS`, by namespace and Secret."""
 
 
-TLS_HOST_FINDERS: ExtensionPoint[
-    Callable[[ConnectedCluster, Sequence[str]], Iterable[TlsHost | Finding]]
-] = ExtensionPoint("IngressSystem.tls_hosts", Callable)
-"""Each returns the TLS hosts of a route API in the selected namespaces, and a result for each unchecked one."""
+def of_gateways(gateways: GatewayObjects) -> Iterator[TlsHost | Finding]:
+    """Yields the hosts for which the listeners terminate TLS, and a result for each listener that is not checked."""
+    yield from gateways.unreadable(*gateway_api.PARENTS, *gateway_api.HOSTNAME_ROUTES)
+    for listener in gateways.routes_by_listener:
+        if listener.passthrough:
+            reason = "it passes TLS through; the backend has the certificate"
+            yield Finding.skipped(listener, reason, about=listener.parent)
+        elif listener.spec["protocol"] in {"HTTPS", "TLS"}:
+            try:
+                yield from _of_listener(gateways, listener)
+            except Inconclusive as error:
+                yield Finding.inconclusive(listener, error.problem, about=listener.parent)
+
+
+def _of_listener(gateways: GatewayObjects, listener: gateway_api.Listener) -> Iterator[TlsHost]:
+    """Yields the hosts of one listener. Raises `Inconclusive` if a required object is unreadable."""
+    secrets = [each for each in listener.certificates if (each.group, each.kind) == ("", "Secret")]
+    granted = [target for target in secrets if gateways.is_granted(listener.parent, target)]
+    refused = [target for target in secrets if target not in granted]
+    problem = "; ".join(f"no ReferenceGrant allows its reference to {each}" for each in refused)
+    names = tuple(f"{target.namespace}/{target.name}" for target in granted) or ("",)
+
+    status = gateway_api.mapping(gateways.gateway_of(listener.parent), "status")
+    addresses = (
+        entry["value"]
+        for entry in gateway_api.mappings(status, "addresses")
+        if entry.get("type", "IPAddress") in {"IPAddress", "Hostname"}
+    )
+    address = next(addresses, "")
+
+    owner = Subject(listener, listener.parent)
+    namespace = namespace_of(listener.parent)
+    port = listener.spec["port"]
+    for host in gateways.hosts_of(listener):
+        yield TlsHost(owner, namespace, host, names, address, gateway_api.GROUP, port, problem)
 
 
 def of(ingress: Object, controller: str = "") -> Iterator[TlsHost]:
@@ -218,7 +250,7 @@ def check_hosts(
     A Certificate that has not been *Ready* for an hour fails.
     """
     selected = partial_inventory.read(cluster, namespaces, judge).ingresses
-    gateways = (entry for find in TLS_HOST_FINDERS for entry in find(cluster, namespaces))
+    gateways = of_gateways(gateway_objects(cluster, namespaces))
     judge.add(judge_hosts(cluster, selected, goals["certificate"], gateways))
 
 
@@ -230,7 +262,7 @@ def judge_hosts(
 ) -> Iterator[Finding]:
     """Checks every host. Certificates must be valid for ``left`` seconds from now, by the server's clock.
 
-    ``gateways`` is what the `TLS_HOST_FINDERS` return. Raises `NotEvaluated` if no Ingress or listener has TLS.
+    ``gateways`` is what `of_gateways` returns. Raises `NotEvaluated` if no Ingress or listener has TLS.
     """
     kinds: Mapping[str, Object] = {}
     with suppress(RequestError):  # handshakes work even if the controllers are unknown

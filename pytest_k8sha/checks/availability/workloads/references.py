@@ -22,7 +22,7 @@ from pytest_k8sha.core.kubernetes.selectors import text
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
 from pytest_k8sha.core.text import plural
 from pytest_k8sha.models.scheduler.topology import Topology
-from pytest_k8sha.models.workloads import remedies, scale_to_zero, unmanaged_pods
+from pytest_k8sha.models.workloads import keda, remedies, scale_to_zero, unmanaged_pods
 from pytest_k8sha.models.workloads.controls import REDUNDANCY
 from pytest_k8sha.models.workloads.manifests import Manifests, unknown_services
 from pytest_k8sha.models.workloads.model import SINGLE_WORKER, Inventory, Workload
@@ -249,12 +249,11 @@ def _more_replicas(
     """Returns the remedy that raises the replicas, in the object that decides their number."""
     count = "2 or more" if least == 2 else least
     if scaler is not None and (source := scale_to_zero.source_of(scaler)):
-        remedy = f"set {source.minimum_field}: {count} in {source}"
+        remedy = f"set {keda.MINIMUM}: {count} in {source}"
     elif scaler is not None:
         remedy = remedies.for_object(scaler, f"set the autoscaler's spec.minReplicas: {count}")
-    elif scaled := scale_to_zero.scaler_of(workload):
-        system, _ = scaled
-        remedy = system.minimum_remedy.format(replicas=least)
+    elif scale_to_zero.knative_minimum(workload) is not None:
+        remedy = f"set the annotation autoscaling.knative.dev/min-scale: {least} in the Knative Service's template"
     elif workload.operator:
         return remedies.for_workload(workload, f"set spec.replicas: {count}")
     else:

@@ -54,5 +54,11 @@ def awaiting_next_backup(answer: Coverage, problem: str) -> Coverage:
     return replace(answer, state=State.UNKNOWN, reason=reason, last_success="")
 
 
+def taken_at(snapshot: Object) -> str:
+    """Returns when the snapshot was taken according to the driver, or else when the object was created."""
+    taken = value_at(snapshot, "status.creationTime")
+    return str(taken or snapshot["metadata"]["creationTimestamp"])
+
+
 def created_at(obj: Object) -> float:
     return seconds_or_zero(value_at(obj, "metadata.creationTimestamp"))

@@ -3,18 +3,19 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import closing
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
-from typing import TYPE_CHECKING, Protocol
 
-from pytest_k8sha.core.registry import ExtensionPoint
-
-if TYPE_CHECKING:
-    from pytest_k8sha.experiments.backups.plan import ApplicationPlan
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.experiments.backups.buckets import S3
+from pytest_k8sha.experiments.backups.plan import ApplicationPlan, ObjectStorePlan
 
 SAME_RUN_SECONDS = 600
 """Files written within this many seconds before the newest file may belong to the same run of the job."""
+
+CHUNK_BYTES = 1 << 18
 
 _NOT_A_DUMP = re.compile(
     r"(^|/)\.|\.(md5|sha\d*)(sum)?$|\.(log|err|txt|json|sig|lock|tmp|part|partial)$"
@@ -50,19 +51,34 @@ class Dump:
         return self.path or "/"
 
 
-class DumpBucket(Protocol):
+class DumpBucket(S3):
     """A bucket that this machine reads with its own credentials. Every method raises `K8shaError` if it cannot."""
+
+    def __init__(self, plan: ApplicationPlan) -> None:
+        keys = {key: getattr(plan, key) for key in ("bucket", "prefix", "endpoint", "region")}
+        super().__init__(ObjectStorePlan(name=plan.bucket, **keys))
 
     def files(self) -> tuple[list[StoredFile], float]:
         """Returns the objects below the plan's prefix, and the current time on the bucket's clock."""
+        files = [StoredFile(item.key, item.size, item.modified) for item in self.items()]
+        return files, self.clock().lo
 
     def read(self, file: StoredFile) -> Iterator[bytes]:
-        """Yields the content in chunks."""
+        from botocore.exceptions import BotoCoreError
 
+        response = self._request("get_object", Bucket=self._name, Key=file.path)
+        with closing(response["Body"]) as body:
+            if response["ContentLength"] != file.size:
+                raise Inconclusive(
+                    f"bucket {self._name}: {file.path} was replaced during the check"
+                )
 
-DUMP_BUCKETS: ExtensionPoint[Callable[[ApplicationPlan], DumpBucket]] = ExtensionPoint(
-    "StorageSystem.dump_buckets", Callable
-)
+            try:
+                yield from body.iter_chunks(CHUNK_BYTES)
+            except BotoCoreError as error:
+                raise Inconclusive(
+                    f"bucket {self._name}: the download of {file.path} failed: {error}"
+                ) from error
 
 
 def dumps(files: Iterable[StoredFile], plan: ApplicationPlan, directory: str = "") -> list[Dump]:

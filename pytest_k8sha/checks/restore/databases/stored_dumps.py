@@ -380,11 +380,7 @@ class _DumpRestore:
     def _fetch(self, pod: ScratchPod, cronjob: Object) -> None:
         """Finds the newest dump, and copies it into the pod."""
         plan = self.plan
-        bucket = None
-        if plan.bucket:
-            open_bucket = next(iter(dump_stores.DUMP_BUCKETS))
-            bucket = open_bucket(plan)
-
+        bucket = dump_stores.DumpBucket(plan) if plan.bucket else None
         files, store_time = (bucket or pod).files()
         self.now = server_time(self.cluster)
         # Files have the times of the store's clock, and jobs those of the API server's.

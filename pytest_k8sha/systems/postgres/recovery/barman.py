@@ -31,8 +31,8 @@ from pytest_k8sha.systems.postgres.recovery.workspace import (
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.runtime.processes import Completed
+    from pytest_k8sha.experiments.backups.buckets import Item
     from pytest_k8sha.systems.postgres.recovery.plan import BarmanPlan
-    from pytest_k8sha.systems.s3.bucket import Item
 
 _LIST = "barman-cloud-backup-list"
 _RESTORE = "barman-cloud-restore"

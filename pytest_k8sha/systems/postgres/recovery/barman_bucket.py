@@ -12,7 +12,7 @@ from pathlib import PurePosixPath
 from typing import Any
 
 from pytest_k8sha.core.errors import Inconclusive
-from pytest_k8sha.systems.s3.bucket import Item, s3_client
+from pytest_k8sha.experiments.backups.buckets import Item, s3_client
 
 _DECOMPRESSORS: dict[str, Callable[[Any], Any]] = {".gz": gzip.open, ".bz2": bz2.open}
 _CHUNK = 2**20

@@ -10,12 +10,12 @@ import yaml
 
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.lint.engine.shapes import Shape, from_openapi
+from pytest_k8sha.lint.for_systems.resource_fields import fields_of
 from pytest_k8sha.lint.linter import lint
 from pytest_k8sha.lint.sources import files
 from pytest_k8sha.systems.istio import SYSTEM, checks
 from pytest_k8sha.systems.istio.cluster_rules import scope_of
 from pytest_k8sha.systems.istio.mesh_objects import mesh_of
-from pytest_k8sha.systems.istio.resource_fields import RESOURCE_FIELDS
 from tests import third_party
 
 GOOD = (
@@ -298,7 +298,7 @@ def test_no_field_of_the_real_crds_is_unknown() -> None:
             )
         ]
 
-    (fields,), crds = RESOURCE_FIELDS, third_party.documents(third_party.data("crds/istio.yaml"))
+    fields, crds = fields_of(SYSTEM), third_party.documents(third_party.data("crds/istio.yaml"))
     specs = {crd["spec"]["names"]["kind"]: crd["spec"] for crd in crds}
     for kind, shape in fields.specs.items():
         for version in specs[kind]["versions"]:

@@ -12,11 +12,11 @@ from pytest_k8sha.core.durations import DAY
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.experiments.backups.buckets import Care, Folder, Item
 from pytest_k8sha.experiments.backups.plan import ObjectStorePlan
 from pytest_k8sha.experiments.probes.interval import Interval
 from pytest_k8sha.experiments.probes.thresholds import check_age
 from pytest_k8sha.systems.s3 import checks as object_store
-from pytest_k8sha.systems.s3.bucket import Care, Folder, Item
 from pytest_k8sha.systems.s3.checks import StoredBackups
 from tests import closed
 

@@ -51,7 +51,7 @@ def _has_reason_for_few_replicas(planner: Planner, workload: Workload) -> bool:
     # More replicas would not replicate data, and Recreate says that two pods must not run at once.
     if rollouts.holds_data(workload) or uses_recreate(workload.spec):
         return True
-    if shared_claims.stops_first(workload) or scale_to_zero.scaler_of(workload):
+    if shared_claims.stops_first(workload) or scale_to_zero.knative_minimum(workload) is not None:
         return True
 
     autoscaler = inventory.indexes.autoscaler_of(workload)

@@ -18,7 +18,7 @@ from pytest_k8sha.core.kubernetes.containers import all_containers, long_running
 from pytest_k8sha.core.kubernetes.objects import Object, value_at
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.models.admission import injectors
-from pytest_k8sha.models.workloads import custom_kinds, remedies, scale_to_zero
+from pytest_k8sha.models.workloads import custom_kinds, keda, remedies, scale_to_zero
 from pytest_k8sha.models.workloads.container_fields import is_placeholder
 from pytest_k8sha.models.workloads.controls import CAPACITY
 from pytest_k8sha.models.workloads.model import SINGLE_WORKER, Inventory, Workload, age
@@ -123,8 +123,8 @@ def _judge_autoscaler(
     source = scale_to_zero.source_of(scaler)
     # The custom resource that generates an autoscaler can have problems that the status hides.
     resource = source.read(inventory.indexes) if source else None
-    if source and resource:
-        problems += source.generator.problems(resource)
+    if resource:
+        problems += keda.problems(resource)
 
     if not problems:
         reason = scale_to_zero.unread_minimum(inventory.indexes, scaler)
@@ -159,9 +159,8 @@ def _shared_target_problems(scaler: Object, competing: list[str]) -> Iterator[Fi
         f"the autoscalers {', '.join(competing)} have the same target, so none of them scales it"
     )
     remedy = "keep one autoscaler, with all metrics in spec.metrics"
-    source = scale_to_zero.source_of(scaler)
-    if source:
-        remedy = source.generator.shared_target_remedy
+    if scale_to_zero.source_of(scaler):
+        remedy = "add the other autoscaler's metrics to the ScaledObject as triggers, and delete that autoscaler"
 
     yield Finding.failed(
         scaler, observation, code="shared-target", remedy=remedy, field="spec.scaleTargetRef"

@@ -1,11 +1,12 @@
-"""The permissions that OpenShift grants to all users, through ClusterRoles that its API server reconciles."""
+"""The permissions that OpenShift grants to all users, through ClusterRoles that its API server reconciles.
+
+The RBAC checks do not report them. A resource is written as in `Pair.what`: ``deployments.apps/scale``.
+"""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-
-from pytest_k8sha.models.rbac.default_permissions import DefaultPermissions
 
 READ = frozenset({"get", "list", "watch"})
 
@@ -97,6 +98,3 @@ def grants_by_default(verb: str, resource: str, namespace: str, *, anonymous: bo
         verb in verbs and resource in {name, _OPENSHIFT_GROUP.sub("", name, 1)}
         for name, verbs in defaults.items()
     )
-
-
-DEFAULT_PERMISSIONS = [DefaultPermissions(is_default, grants_by_default, PATHS)]

@@ -7,16 +7,22 @@ validated or defaulted, so every field is read with its default and its type is 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass
 from functools import cached_property
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.core.kubernetes.objects import namespace_of
-from pytest_k8sha.core.kubernetes.selectors import label_keys, text
+from pytest_k8sha.core.errors import ApiError, Inconclusive
+from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.objects import Object, namespace_of
+from pytest_k8sha.core.kubernetes.selectors import label_keys, selects, text
 from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
-from pytest_k8sha.extension import ApiError, Finding, Inconclusive, Object, ObjectRef, selects
+from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.models.workloads.inventory import is_judged
 from pytest_k8sha.models.workloads.model import subject
+
+if TYPE_CHECKING:
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
 
 GROUP = "gateway.networking.k8s.io"
 HOSTNAME_ROUTES = ("HTTPRoute", "GRPCRoute", "TLSRoute")
@@ -321,7 +327,7 @@ class GatewayObjects:
                             if not self.refusal(listener, route):
                                 attached.setdefault(listener, []).append(route)
                 except Inconclusive:
-                    # `pytest_k8sha.systems.gateway_api.references` reports it for the route.
+                    # `pytest_k8sha.models.routes.gateway_references` reports it for the route.
                     continue
         return attached
 
@@ -344,6 +350,13 @@ class GatewayObjects:
         if served:
             return sorted(served)
         return [""] if own_host.startswith("*") else [own_host]
+
+
+def gateway_objects(cluster: ConnectedCluster, namespaces: Collection[str]) -> GatewayObjects:
+    """Returns the Gateway API objects in the given namespaces, or else in all but the system namespaces."""
+    return GatewayObjects(
+        cluster.snapshot.of_kind, lambda namespace: is_judged(namespace, namespaces)
+    )
 
 
 def _selector(selector: Object) -> Object:

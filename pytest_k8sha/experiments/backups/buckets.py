@@ -11,10 +11,10 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.durations import DAY
+from pytest_k8sha.core.errors import EnvironmentFailure, Inconclusive
 from pytest_k8sha.core.network import api_only
 from pytest_k8sha.experiments.backups.files import below
 from pytest_k8sha.experiments.probes.interval import Interval
-from pytest_k8sha.extension import EnvironmentFailure, Inconclusive
 
 if TYPE_CHECKING:
     from pytest_k8sha.experiments.backups.plan import ObjectStorePlan

@@ -6,12 +6,13 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.conditions import is_condition_outdated
 from pytest_k8sha.core.kubernetes.objects import namespace_of
 from pytest_k8sha.core.kubernetes.ports import protocol_of
-from pytest_k8sha.extension import Finding, Inconclusive, redact_text
-from pytest_k8sha.models.workloads.model import subject
-from pytest_k8sha.systems.gateway_api.objects import (
+from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.models.routes.gateways import (
     GROUP,
     PARENTS,
     ROUTES,
@@ -21,10 +22,11 @@ from pytest_k8sha.systems.gateway_api.objects import (
     mapping,
     mappings,
 )
+from pytest_k8sha.models.workloads.model import subject
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Object
-    from pytest_k8sha.systems.gateway_api.objects import GatewayObjects, Listener
+    from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.models.routes.gateways import GatewayObjects, Listener
 
 RULE = "routes and Gateways refer to objects that exist and allow the reference, and their controller accepts them"
 

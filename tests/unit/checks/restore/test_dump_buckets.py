@@ -6,10 +6,10 @@ import boto3
 import pytest
 from botocore.stub import Stubber
 
+from pytest_k8sha.checks.restore.databases.dump_stores import DumpBucket
 from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.experiments.backups.buckets import _DEFAULT_SESSION_LOCK
 from pytest_k8sha.experiments.backups.plan import ApplicationPlan
-from pytest_k8sha.systems.s3.bucket import _DEFAULT_SESSION_LOCK
-from pytest_k8sha.systems.s3.dump_buckets import S3Dumps
 from tests.integration.helpers.s3 import use_credentials
 
 
@@ -19,8 +19,8 @@ def _credentials(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("AWS_EC2_METADATA_DISABLED", "true")
 
 
-def bucket(endpoint: str = "http://127.0.0.1:9") -> S3Dumps:
-    return S3Dumps(
+def bucket(endpoint: str = "http://127.0.0.1:9") -> DumpBucket:
+    return DumpBucket(
         ApplicationPlan(
             namespace="shop", cronjob="backup", bucket="dumps", prefix="a/", endpoint=endpoint
         )

@@ -8,8 +8,8 @@ import pytest
 
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.kubernetes.objects import Object
-from pytest_k8sha.systems.gateway_api import references as routes
-from pytest_k8sha.systems.gateway_api.objects import GROUP, GatewayObjects
+from pytest_k8sha.models.routes import gateway_references as routes
+from pytest_k8sha.models.routes.gateways import GROUP, GatewayObjects
 
 ALL = {"namespaces": {"from": "All"}}
 

@@ -1,23 +1,24 @@
-"""What the statuses of cluster operators and of the Operator Lifecycle Manager (OLM) mean for AVL-RUN-002."""
+"""What the statuses of OpenShift's cluster operators and of the Operator Lifecycle Manager (OLM) mean."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.commands import command, options
-from pytest_k8sha.core.finding import RootCause
+from pytest_k8sha.core.finding import Finding, RootCause
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.core.kubernetes.conditions import conditions_of
+from pytest_k8sha.core.kubernetes.conditions import condition, conditions_of
+from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
 from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
-from pytest_k8sha.extension import Finding, ObjectRef, condition, labels_of, value_at
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.models.diagnosis import conditions, polarity
 from pytest_k8sha.models.diagnosis.state import IN_PROGRESS
 from pytest_k8sha.models.diagnosis.symptom import describe_command
 
 if TYPE_CHECKING:
-    from pytest_k8sha.extension import Object
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.models.diagnosis.state import ClusterState
 
 _CONFIG = "config.openshift.io"
@@ -33,6 +34,19 @@ _SUBSCRIBE_AGAIN = (
     "any version that this one replaces; the operator stops, and its custom resources stay. Create the Subscription "
     "again. Deleting only the InstallPlan removes the error, and installs nothing"
 )
+
+
+def corrected(state: ClusterState, findings: Iterable[Finding]) -> list[Finding]:
+    """Returns the findings to report. On a cluster without these kinds, they stay as they are."""
+    reported = without_copies(state, list(findings))
+    for rule in (
+        with_failed_install_plans,
+        with_failed_operators,
+        with_disconnected_updates,
+        with_blocked_upgrades,
+    ):
+        reported = list(rule(state, reported))
+    return reported
 
 
 def without_copies(state: ClusterState, findings: list[Finding]) -> list[Finding]:
@@ -147,12 +161,3 @@ def _not_upgradeable(state: ClusterState, kind: str) -> list[Object]:
         if upgradeable.get("status") == "False" and is_lasting:
             blocking.append(obj)
     return blocking
-
-
-STATUS_RULES = [
-    without_copies,
-    with_failed_install_plans,
-    with_failed_operators,
-    with_disconnected_updates,
-    with_blocked_upgrades,
-]
