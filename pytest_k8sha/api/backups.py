@@ -218,7 +218,7 @@ class ClusterBackups:
         try:
             stack.close()
         except K8shaError as error:
-            self.test.leave(what, self.cluster, error)
+            self.test.leave(what, self.cluster.name, error)
 
     def _warn(self, reasons: Mapping[str, str]) -> None:
         for subject, reason in reasons.items():
@@ -226,8 +226,9 @@ class ClusterBackups:
             self._add_row(WARNINGS, {"subject": subject, "reason": reason})
 
     def _say(self, text: str) -> None:
-        # A failure shows it too, since a volume that was not saved may be the cause.
-        self.test.say(f"{self.cluster.name}: {text}", section="k8sha restore")
+        line = f"{self.cluster.name}: {text}"
+        self.test.say(line)
+        self.test.restore_log.append(line)  # a volume that was not saved may cause a failure
 
     def _add_row(self, table: str, row: dict[str, Any]) -> None:
         add_table_rows(self.test.judge, table, [row])

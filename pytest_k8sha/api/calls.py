@@ -27,7 +27,7 @@ def proxy_of(
     cluster.require_real_pods(verb)
     if cluster.name not in test.proxies:
         test.proxies[cluster.name] = Proxy(cluster)
-        test.at_teardown(lambda: test.proxies.pop(cluster.name).stop())
+        test.require_request().addfinalizer(lambda: test.proxies.pop(cluster.name).stop())
 
     proxy = test.proxies[cluster.name]
     proxy.add_namespaces([*filter(None, namespaces), *test.ready_namespaces(cluster)])

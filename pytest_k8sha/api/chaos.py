@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager
-from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.assertions.blocks import must_enter
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, UsageError
@@ -25,10 +24,8 @@ from pytest_k8sha.experiments.probes.objective import Objective
 from pytest_k8sha.experiments.traffic.users import TrafficStats
 
 if TYPE_CHECKING:
+    from pytest_k8sha.api.running_test import RunningTest
     from pytest_k8sha.clusters.cluster import ConnectedCluster
-    from pytest_k8sha.core.verdicts.judge import Judge
-    from pytest_k8sha.experiments.faults.abort import Abort
-    from pytest_k8sha.experiments.faults.engines.registry import Engines
     from pytest_k8sha.experiments.faults.experiment import Experiment, Report
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
@@ -36,69 +33,10 @@ __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 Source = str | Path | ExperimentSpec
 
 
-class CallingTest(Protocol):
-    """What an experiment needs from the test that runs it."""
-
-    def ready_namespaces(self, cluster: ConnectedCluster) -> list[str]: ...
-
-    def say(self, text: str) -> None: ...
-
-
-@dataclass(frozen=True)
-class Wanted:
-    """The arguments of a test's marker."""
-
-    orders: tuple[ExperimentSpec, ...]
-    objective: str | None
-    abort: Abort | None
-    paths: tuple[Path, ...] = ()
-    """The files of ``orders``. They are read again once the test's namespace is known."""
-
-
-@dataclass
-class ChaosState:
-    """What one attempt of a test has asked for and done, on all its clusters."""
-
-    wanted: Wanted
-    engines: Engines
-    compare: bool
-    """Whether the traffic is also measured without the fault."""
-    folders: Sequence[Path]
-    """Where a relative path is looked up."""
-    has_fixture: bool
-    may_skip: bool
-    """Whether a fault that cannot be injected skips the test, as it skips a check."""
-    mark_judged: Callable[[], None]
-    """Makes the verdict of an ordinary test follow from its findings, and from the type of its error."""
-    is_under_fault: bool = False
-    """Whether the marker's experiment runs around the test function."""
-    injected: set[str] = field(default_factory=set)
-    """The names of the experiments whose effect was measured."""
-    by_cluster: dict[str, Chaos] = field(default_factory=dict)
-
-    @property
-    def is_requested(self) -> bool:
-        """Whether the test has the fixture `chaos`, or the marker."""
-        return self.has_fixture or bool(self.wanted.paths)
-
-    @property
-    def pending(self) -> list[str]:
-        """The names of the marker's experiments that have not run."""
-        return [order.name for order in self.wanted.orders if order.name not in self.injected]
-
-    def on(self, cluster: ConnectedCluster, judge: Judge, test: CallingTest) -> Chaos:
-        """Returns what runs the experiments on one cluster."""
-        if cluster.name not in self.by_cluster:
-            self.by_cluster[cluster.name] = Chaos(
-                cluster,
-                self.wanted,
-                judge,
-                self.engines,
-                compare=self.compare,
-                _state=self,
-                _test=test,
-            )
-        return self.by_cluster[cluster.name]
+def chaos_on(cluster: ConnectedCluster, test: RunningTest) -> Chaos:
+    """Returns what runs the experiments of the running test on one cluster."""
+    chaos: Chaos = test.chaos.by_cluster.setdefault(cluster.name, Chaos(cluster, test))
+    return chaos
 
 
 def resolve_path(folders: Sequence[Path], name: str | Path) -> Path:
@@ -149,24 +87,13 @@ class Chaos:
     Without a running controller, the run waits up to 90 s for one, and releases the Lease of one that was killed.
     """
 
-    def __init__(
-        self,
-        cluster: ConnectedCluster,
-        requested: Wanted,
-        judge: Judge,
-        engines: Engines,
-        *,
-        compare: bool,
-        _state: ChaosState | None = None,
-        _test: CallingTest | None = None,
-    ) -> None:
+    def __init__(self, cluster: ConnectedCluster, test: RunningTest) -> None:
         self.cluster = cluster
-        self.requested = requested
-        self._judge = judge
-        self._compare = compare
-        self._state = _state
-        self._test = _test
-        self._trial = Trial(cluster, requested.orders, requested.abort, engines=engines)
+        self.requested = wanted = test.chaos.wanted
+        self._test = test
+        self._state = test.chaos
+        self._judge = test.judge
+        self._trial = Trial(cluster, wanted.orders, wanted.abort, engines=test.chaos.engines)
 
     @property
     def objective(self) -> str | None:
@@ -261,8 +188,7 @@ class Chaos:
             announced(self.cluster.name, f"{experiment.name}: {experiment.title}") as event,
             self._trial.running(open_ended, probe, self._judge, event.fault) as live,
         ):
-            if self._state:
-                self._state.injected.add(experiment.name)
+            self._state.injected.add(experiment.name)
 
             event.lasts = live.lasts
             event.is_block = is_block
@@ -288,10 +214,10 @@ class Chaos:
             )
             raise NoTargets(self.reports[-1].name, error.reasons, remedy=remedy) from None
         except NotEvaluated as error:
-            if self._state is None or self._state.may_skip:
+            attempt = self._test.attempt
+            if attempt is None or attempt.spec:
                 raise
-            # Otherwise every error of an ordinary test counts as a failure.
-            self._state.mark_judged()
+            attempt.judged = True  # otherwise every error of an ordinary test counts as a failure
             raise Inconclusive(str(error)) from None
 
     @contextmanager
@@ -305,10 +231,10 @@ class Chaos:
         self._validate_probe(probe)
 
         baseline = None
-        if self._compare and probe:
+        if self._state.compare and probe:
             baseline = control(probe, self._trial.control_seconds, self._judge)
-        if self._state and (own_probe or baseline):
-            self._state.mark_judged()  # both give findings, and raise nothing
+        if self._test.attempt and (own_probe or baseline):
+            self._test.attempt.judged = True  # both give findings, and raise nothing
 
         with self._trial.judging(own_probe, self._judge):
             yield probe
@@ -356,15 +282,13 @@ class Chaos:
         self, sources: Sequence[Source], namespace: str, variables: Mapping[str, object]
     ) -> list[ExperimentSpec]:
         """Returns the given experiments, or else those of the marker, in the namespaces in which they will run."""
-        has_fixture = self._state is not None and self._state.has_fixture
-        may_stay = has_fixture and not sources and not namespace
+        may_stay = self._state.has_fixture and not sources and not namespace
         sources = sources or self.requested.paths or self.requested.orders
         if not sources:
             raise UsageError("no experiment is given", remedy='chaos.run("pod-kill.yaml")')
 
-        folders = self._state.folders if self._state else [Path()]
         paths = {
-            source: resolve_path(folders, source)
+            source: resolve_path(self._test.folders, source)
             for source in sources
             if not isinstance(source, ExperimentSpec)
         }
@@ -373,7 +297,7 @@ class Chaos:
         )
         loaded = {path: files.load_for_test({path: text}) for path, text in texts.items()}
 
-        used = self._test.ready_namespaces(self.cluster) if self._test else []
+        used = self._test.ready_namespaces(self.cluster)
         scope = ExperimentScope.of(self.cluster, self._trial.engines, used)
 
         experiments = []
@@ -401,8 +325,7 @@ class Chaos:
             )
 
     def _say(self, text: str) -> None:
-        if self._test:
-            self._test.say(f"{self.cluster.name}: {text}")
+        self._test.say(f"{self.cluster.name}: {text}")
 
 
 def _split_arguments(first: object, others: Sequence[object]) -> tuple[Probe | None, list[Source]]:

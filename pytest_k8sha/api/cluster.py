@@ -41,7 +41,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.assertions.answers import ReachResult, YesOrNo
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.experiments.faults.blocks.faults import WorkloadFaults
-    from pytest_k8sha.experiments.traffic.traffic import TrafficSpec
+    from pytest_k8sha.experiments.traffic.destination import TrafficSpec
     from pytest_k8sha.experiments.traffic.users import TrafficStats
     from pytest_k8sha.experiments.writes.result import Writes
 
@@ -138,10 +138,13 @@ class Cluster(ConnectedCluster):
         health check names the ``service`` of the pods' probe. ``request`` can have up to 16,000 bytes, and ``ca`` or
         port 443 selects TLS. Calls are not retried.
         """
-        from pytest_k8sha.experiments.traffic.traffic import TrafficSpec
+        from pytest_k8sha.experiments.traffic.destination import TrafficSpec
 
         spec = TrafficSpec(
             target,
+            rate,
+            timeout,
+            objective,
             path,
             namespace,
             port,
@@ -149,32 +152,50 @@ class Cluster(ConnectedCluster):
             ca,
             headers or {},
             expect,
-            rate,
-            timeout,
             standby,
             tunnel,
             protocol,
             request,
-            objective,
         )
         return must_enter("cluster.traffic", self._traffic(self._test(), spec))
 
     @contextmanager
     def _traffic(self, test: RunningTest, spec: TrafficSpec) -> Iterator[TrafficStats]:
-        from pytest_k8sha.experiments.probes.availability import availability
+        from pytest_k8sha.experiments.traffic.destination import Destination
         from pytest_k8sha.experiments.traffic.traffic import Traffic
 
-        objective = test.with_marker_objective(spec.objective)
-        traffic = Traffic(self, replace(spec, objective=objective))
-        start_probe = partial(availability, journal=self.journal, samples=test.new_sample_file())
+        judge = test.judge
+        spec = replace(spec, objective=test.with_marker_objective(spec.objective))
 
-        with traffic.running(start_probe, test.judge, partial(test.namespaces_on, self)) as users:
-            test.traffic.append(traffic)
-            try:
-                with test.measured_block(self):
-                    yield users
-            finally:
-                test.traffic.remove(traffic)
+        with ExitStack() as stack:
+            destination = Destination(self, spec, stack)
+            for route in destination.routes:
+                test.routes.append(route)
+                stack.callback(test.routes.remove, route)
+
+            not_ready = [cluster.await_applied() for cluster in (self, spec.standby) if cluster]
+            traffic = Traffic(destination, judge, self.journal, test.new_sample_file())
+            with traffic.running(not_ready) as users:
+                try:
+                    with self._measured_block():
+                        yield users
+                finally:
+                    traffic.namespaces = test.namespaces_on(self)
+
+    @contextmanager
+    def _measured_block(self) -> Iterator[None]:
+        """Wraps the body of a block of traffic or writes. The experiments of the marker ``chaos`` run at its end."""
+        chaos = self._test().chaos
+        is_left_to_marker = chaos.is_left_to_marker
+        if is_left_to_marker and chaos.is_under_fault:
+            raise UsageError(
+                "the marker chaos injected its fault before this measurement started, which would miss it",
+                remedy="add the fixture `chaos` to the test, and call chaos.run() inside this block",
+            )
+
+        yield
+        if is_left_to_marker and chaos.pending:
+            self.chaos.run()
 
     def writes(
         self,
@@ -227,7 +248,7 @@ class Cluster(ConnectedCluster):
             objective=objective,
             rate=rate,
             timeout=timeout,
-            around_block=test.measured_block(self),
+            around_block=self._measured_block(),
         )
 
     # Faults that are undone before the method returns
@@ -450,7 +471,7 @@ class Cluster(ConnectedCluster):
         self._active_fault = verb
         try:
             with never_skipped(verb):
-                yield WorkloadFaults(self, test.traffic, is_block_empty)
+                yield WorkloadFaults(self, test.routes, is_block_empty)
         finally:
             self._active_fault = ""
 
@@ -469,11 +490,14 @@ class Cluster(ConnectedCluster):
     @property
     def chaos(self) -> Chaos:
         """The fixture `chaos` for this cluster, in a test that uses `fleet`: ``west.chaos.run("pod-kill.yaml")``."""
+        from pytest_k8sha.api.chaos import chaos_on
+
         test = self._test()
-        state = test.chaos_state()
-        if not state.is_requested:  # such a test has the cluster to itself already
+        test.require_request()
+        # A test with the fixture or the marker has the cluster to itself already.
+        if not (test.chaos.has_fixture or test.chaos.wanted.paths):
             test.permit(self, "chaos", Impact.DISRUPT)
-        return state.on(self, test.judge, test)
+        return chaos_on(self, test)
 
     # Calls and connections
 
@@ -729,7 +753,7 @@ class Cluster(ConnectedCluster):
 
         Tenancy, control-plane and backup checks evaluate the same subjects as in their suite.
         """
-        self._test().run_checks(self, (check_id, *further_ids), namespace)
+        self._test().run_checks(self, (check_id, *further_ids), namespace, ())
 
     def check_databases(self, namespace: str = "", *, without: Collection[str] = ()) -> None:
         """Runs every database check, with its experiment, on the databases of a namespace::
@@ -784,7 +808,7 @@ class Cluster(ConnectedCluster):
     def await_applied(self) -> str:
         # A workload that is not ready is no error, since a test may apply a broken one on purpose.
         test = self.running_test
-        return test.await_applied(self) if test and test.is_running else ""
+        return test.await_applied(self) if test and test.request else ""
 
     def await_before_forward(self, timeout: float) -> None:
         test = self.running_test

@@ -1,33 +1,43 @@
-"""What the methods of `Cluster` need from the test that calls them."""
+"""The state of the test that calls the methods of `Cluster`. The plugin fills it, and reads it for the report."""
 
 from __future__ import annotations
 
 import logging
-from abc import ABC, abstractmethod
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 from pytest_k8sha.clusters.verbs.timeouts import READY_TIMEOUT
-from pytest_k8sha.core.errors import ImpactRefused, Inconclusive, NotEvaluated, UsageError
-from pytest_k8sha.core.model import Impact
+from pytest_k8sha.core.errors import (
+    ImpactRefused,
+    Inconclusive,
+    K8shaError,
+    NotEvaluated,
+    UsageError,
+)
+from pytest_k8sha.core.model import Impact, nonce
+from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.experiments.traffic.applied_workloads import await_ready, is_awaited
+from pytest_k8sha.models.tenants.applied_changes import AppliedChange
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.chaos import ChaosState
     from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.dependencies.edges import Edge
     from pytest_k8sha.clusters.kube.resources import Resource
     from pytest_k8sha.core.assertions.answers import YesOrNo
+    from pytest_k8sha.core.catalogue.declaration import CheckSpec
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.backups.namespaces.method import SavedNamespace
     from pytest_k8sha.experiments.calls.proxy import Proxy
     from pytest_k8sha.experiments.databases.database import Database
+    from pytest_k8sha.experiments.faults.abort import Abort
+    from pytest_k8sha.experiments.faults.engines.registry import Engines
+    from pytest_k8sha.experiments.faults.spec import ExperimentSpec
     from pytest_k8sha.experiments.traffic.service_address import ServiceAddress
-    from pytest_k8sha.experiments.traffic.traffic import Traffic
+    from pytest_k8sha.experiments.traffic.service_route import ServiceRoute
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 
@@ -41,7 +51,68 @@ class Scope(Protocol):
     def scope(self) -> str:
         """``function`` for a test, and otherwise the scope of the fixture."""
 
+    @property
+    def fixturename(self) -> str | None: ...
+
     def addfinalizer(self, finalizer: Callable[[], object]) -> None: ...
+
+
+@dataclass(kw_only=True)
+class Attempt:
+    """What one attempt of a test has used and found. ``cluster`` is empty when it runs on none or across all."""
+
+    spec: CheckSpec | None
+    cluster: str
+    judged: bool
+    """The verdict comes from the judge: a check, or a test that uses the fixture `judge`."""
+    judge: Judge = field(default_factory=Judge)
+    namespaces: list[str] = field(default_factory=list)
+    """Namespaces that the test uses, for the diagnostics."""
+    used: dict[str, dict[str, None]] = field(default_factory=dict)
+    """The namespaces in which each cluster's methods were called, as ordered sets."""
+    forwarded: dict[str, list[tuple[str, str]]] = field(default_factory=dict)
+    """By cluster, the namespace and name of each pod that a port was forwarded to, the latest first."""
+
+    def namespaces_on(self, cluster: str) -> list[str]:
+        """Returns the namespaces of the test on one cluster."""
+        created = self.namespaces if cluster == self.cluster else []
+        used = self.used.get(cluster, {})
+        return list(dict.fromkeys([*created, *used]))
+
+
+@dataclass(frozen=True)
+class Wanted:
+    """The arguments of the marker ``chaos``."""
+
+    orders: tuple[ExperimentSpec, ...] = ()
+    objective: str | None = None
+    abort: Abort | None = None
+    paths: tuple[Path, ...] = ()
+    """The files of ``orders``. They are read again once the test's namespace is known."""
+
+
+@dataclass
+class ChaosState:
+    """The experiments that one attempt of a test has asked for and run, on all its clusters."""
+
+    wanted: Wanted = Wanted()
+    engines: Engines = field(default_factory=dict)
+    compare: bool = False
+    """Whether the traffic is also measured without the fault."""
+    has_fixture: bool = False
+    is_left_to_marker: bool = False
+    """Set during a test function that does not run the marker's experiments itself."""
+    is_under_fault: bool = False
+    """Whether the marker's experiment runs around the test function."""
+    injected: set[str] = field(default_factory=set)
+    """The names of the experiments whose effect was measured."""
+    by_cluster: dict[str, Any] = field(default_factory=dict)
+    """The `Chaos` of each cluster."""
+
+    @property
+    def pending(self) -> list[str]:
+        """The names of the marker's experiments that have not run."""
+        return [order.name for order in self.wanted.orders if order.name not in self.injected]
 
 
 @dataclass
@@ -71,26 +142,90 @@ def never_skipped(verb: str) -> Iterator[None]:
         raise Inconclusive(f"`{verb}` injected no fault: {error}") from None
 
 
-class RunningTest(ABC):
-    """Stands for whichever test is running. A process has one, which all clusters of the fleet share.
+@dataclass(eq=False)
+class RunningTest:
+    """Stands for whichever test is running. A process has one, which all clusters of the fleet share."""
 
-    The plugin implements the abstract methods. Those that need a test raise `UsageError` if none is running.
-    """
+    # What only the plugin can do, with pytest's terminal, hooks and fixtures, or with the record.
+    say: Callable[[str], None]
+    """Shows progress."""
+    warn: Callable[[str], None]
+    leave: Callable[[str, str, Exception], None]
+    """Reports what could not be removed, with its cluster and the error. That changes no verdict."""
+    record_edges: Callable[[ConnectedCluster, list[Edge], Collection[str]], None]
+    """Adds observed edges to the dependency map, beside those that the workloads of the namespaces declare."""
+    databases_in: Callable[[ConnectedCluster, str], list[Database]]
+    """Returns the databases of a namespace, with those that the restore plan declares or a plugin finds."""
+    run_checks: Callable[[Any, tuple[str, ...], str, Collection[str]], None]
+    """Runs checks on a cluster and a namespace, as `Cluster.check` does. The last ones may skip all subjects."""
 
-    def __init__(self) -> None:
-        self.clusters: list[ConnectedCluster] = []
-        self.traffic: list[Traffic] = []
-        """The running traffic. A fault on one cluster is marked on the traffic to every cluster."""
-        self.addresses: dict[tuple[int, str, int], ServiceAddress] = {}
-        """The results of `Cluster.address`, by scope, uid of the Service, and port."""
-        self.backups: dict[str, OpenBackup] = {}
-        """The backups that can be restored, by name."""
-        self.proxies: dict[str, Proxy] = {}
-        """The running proxies for calls, by the name of their cluster."""
-        self.results: list[YesOrNo] = []
-        """The results of `may` and `can_reach`, which the test must use."""
-        self.chaos_marker: ChaosState | None = None
-        """Set during a test function that leaves its experiments to the marker ``chaos``."""
+    # The run
+    clusters: list[ConnectedCluster] = field(default_factory=list)
+    tenant_namespaces: Collection[tuple[str, str]] = ()
+    """The cluster and the name of each namespace of a tenant. All tests share them."""
+    sample_folder: Path | None = None
+    failed_tests: int = 0
+
+    # The test
+    request: Scope | None = None
+    """None between two tests."""
+    fixture_requests: list[Scope] = field(default_factory=list)
+    """The wider-scoped fixtures that are being set up, the innermost last."""
+    attempt: Attempt | None = None
+    """None for a test that has no fixture of the plugin."""
+    nodeid: str = ""
+    folders: Sequence[Path] = ()
+    """Where a relative path is looked up."""
+    shares_clusters: bool = False
+    """Whether other workers run tests on the same clusters meanwhile."""
+    undoes_tenant_changes: bool = False
+    chaos: ChaosState = field(default_factory=ChaosState)
+
+    # What the test and its fixtures have started
+    routes: list[ServiceRoute] = field(default_factory=list)
+    """Those of the running traffic."""
+    addresses: dict[tuple[int, str, int], ServiceAddress] = field(default_factory=dict)
+    """The results of `Cluster.address`, by scope, uid of the Service, and port."""
+    backups: dict[str, OpenBackup] = field(default_factory=dict)
+    """The backups that can be restored, by name."""
+    proxies: dict[str, Proxy] = field(default_factory=dict)
+    """The running proxies for calls, by the name of their cluster."""
+    results: list[YesOrNo] = field(default_factory=list)
+    """The results of `may` and `can_reach`, which the test must use."""
+    restore_log: list[str] = field(default_factory=list)
+    """Lines that the report of a failure shows."""
+    fixture_forwards: list[tuple[str | None, ConnectedCluster, Object]] = field(
+        default_factory=list
+    )
+    """The pods that active wider-scoped fixtures forward a port to, each with the fixture's name."""
+
+    def require_request(self) -> Scope:
+        """Returns the lifetime of the test, even if a wider-scoped fixture is being set up."""
+        if self.request is None:
+            raise UsageError(
+                "no test is running", remedy="call this in a test, or while a fixture is set up"
+            )
+        return self.request
+
+    @property
+    def scope(self) -> Scope:
+        """The wider-scoped fixture that is being set up, or else the test."""
+        if self.fixture_requests:
+            return self.fixture_requests[-1]
+        if self.request is None:
+            raise UsageError(
+                "no test is running, so there is no default namespace", remedy="pass namespace=…"
+            )
+        return self.request
+
+    @property
+    def judge(self) -> Judge:
+        self.require_request()
+        return self.attempt.judge if self.attempt else Judge()
+
+    def new_sample_file(self) -> Path | None:
+        """Returns a path next to the record for the samples of a probe, if the run has a record."""
+        return self.sample_folder / f"{nonce('probe')}.jsonl" if self.sample_folder else None
 
     def permit(self, cluster: ConnectedCluster, action: str, impact: Impact) -> None:
         """Raises if an action exceeds the cluster's impact ceiling, or would disrupt the tests of other workers."""
@@ -105,6 +240,10 @@ class RunningTest(ABC):
                 f"`{action}` would disrupt the tests that other workers run on cluster {cluster.name}",
                 remedy='@pytest.mark.k8sha_impact("disrupt") gives the test exclusive use of the cluster',
             )
+
+    def namespaces_on(self, cluster: ConnectedCluster) -> list[str]:
+        """Returns the namespaces that the test has used on a cluster."""
+        return self.attempt.namespaces_on(cluster.name) if self.attempt else []
 
     def namespaces_with_fixtures(self, cluster: ConnectedCluster) -> list[str]:
         """Returns the namespaces of the test, and of the active fixtures that outlive it."""
@@ -124,7 +263,7 @@ class RunningTest(ABC):
 
     def await_backends(self, cluster: ConnectedCluster, timeout: float) -> None:
         """Like `await_applied`, for a port-forward."""
-        if not self.is_running:
+        if self.request is None:
             return
 
         # A later check or fault still waits by itself: it may allow more time, and also waits for databases.
@@ -155,127 +294,57 @@ class RunningTest(ABC):
     def with_marker_objective(self, objective: str | None) -> str | None:
         """Returns the objective of the test's traffic: its own clauses, and those of the marker ``chaos``. The traffic
         refuses two limits for one figure."""
-        of_marker = self.marker_objective
+        of_marker = self.chaos.wanted.objective
         if not of_marker or of_marker == objective:
             return objective
         return f"{objective}, {of_marker}" if objective else of_marker
 
-    @contextmanager
-    def measured_block(self, cluster: ConnectedCluster) -> Iterator[None]:
-        """Wraps the body of a block of traffic or writes, and runs the marker's experiments at its end if they are
-        due."""
-        marker = self.chaos_marker
-        if marker and marker.is_under_fault:
-            raise UsageError(
-                "the marker chaos injected its fault before this measurement started, which would miss it",
-                remedy="add the fixture `chaos` to the test, and call chaos.run() inside this block",
-            )
-
-        yield
-        if marker and marker.pending:
-            marker.on(cluster, self.judge, self).run()
-
-    # The test, and its lifetime
-
-    @property
-    @abstractmethod
-    def is_running(self) -> bool: ...
-
-    @property
-    @abstractmethod
-    def nodeid(self) -> str: ...
-
-    @property
-    @abstractmethod
-    def shares_clusters(self) -> bool:
-        """Whether other workers run tests on the same clusters meanwhile."""
-
-    @property
-    @abstractmethod
-    def marker_objective(self) -> str | None:
-        """The objective of the marker ``chaos``."""
-
-    @property
-    @abstractmethod
-    def failed_tests(self) -> int:
-        """The number of tests that have failed in this process."""
-
-    @property
-    @abstractmethod
-    def scope(self) -> Scope:
-        """The wider-scoped fixture that is being set up, or else the test."""
-
-    @abstractmethod
-    def at_teardown(self, finalizer: Callable[[], object]) -> None:
-        """Has a function called when the test ends, even if a wider-scoped fixture is being set up."""
-
-    @abstractmethod
-    def chaos_state(self) -> ChaosState: ...
-
-    # Its namespaces
-
-    @abstractmethod
-    def default_namespace(self, cluster: ConnectedCluster) -> str:
-        """Returns the namespace of `scope`, which is created on first use. Raises `NotEvaluated` if none may be
-        created."""
-
-    @abstractmethod
-    def namespaces_on(self, cluster: ConnectedCluster) -> list[str]:
-        """Returns the namespaces that the test has used on a cluster."""
-
-    @abstractmethod
     def note_namespace(self, cluster: ConnectedCluster, namespace: str) -> None:
         """Notes a namespace that the test uses. Checks evaluate it, and a failure shows its state."""
+        if self.attempt and self.attempt.spec is None:
+            self.attempt.used.setdefault(cluster.name, {})[namespace] = None
 
-    @abstractmethod
+        # A wider-scoped fixture uses it until its own teardown.
+        if self.fixture_requests and namespace not in cluster.fixture_namespaces:
+            cluster.fixture_namespaces = (*cluster.fixture_namespaces, namespace)
+            self.scope.addfinalizer(partial(_forget_fixture_namespace, cluster, namespace))
+
+    def note_forward(self, cluster: ConnectedCluster, pod: Object) -> None:
+        """Notes a pod that a port is forwarded to, so that a failure shows its log."""
+        attempt = self.attempt
+        namespace = pod["metadata"]["namespace"]
+
+        # The logs of other people's namespaces stay out of the report.
+        if attempt and namespace in self.namespaces_with_fixtures(cluster):
+            latest = (namespace, pod["metadata"]["name"])
+            earlier = attempt.forwarded.get(cluster.name, [])
+            attempt.forwarded[cluster.name] = list(dict.fromkeys([latest, *earlier]))
+
+        # A slice, because the set-up can end while a connection's thread is here.
+        for request in self.fixture_requests[-1:]:
+            entry = (request.fixturename, cluster, pod)
+            self.fixture_forwards.append(entry)
+            request.addfinalizer(partial(self.fixture_forwards.remove, entry))
+
     def before_apply(
         self, cluster: ConnectedCluster, resource: Resource, name: str, namespace: str
     ) -> None:
         """Arranges to undo the change of an object in a tenant's namespace when `scope` ends."""
+        affected = name if resource.kind.qualified == "namespaces" else namespace
+        if not self.undoes_tenant_changes or (cluster.name, affected) not in self.tenant_namespaces:
+            return
 
-    # Its report
+        # What a session fixture applies ends with the run. Until then, other workers may need it.
+        if self.scope.scope != "session":
+            change = AppliedChange(cluster, resource, name, namespace)
+            self.scope.addfinalizer(partial(self._undo, cluster, change))
 
-    @property
-    @abstractmethod
-    def judge(self) -> Judge: ...
+    def _undo(self, cluster: ConnectedCluster, change: AppliedChange) -> None:
+        try:
+            change.undo()
+        except K8shaError as error:
+            self.leave(str(change), cluster.name, error)
 
-    @abstractmethod
-    def say(self, text: str, *, section: str = "") -> None:
-        """Shows progress. With a ``section``, the report of a failure has the text too, under that title."""
 
-    @abstractmethod
-    def warn(self, text: str) -> None: ...
-
-    @abstractmethod
-    def leave(self, what: str, cluster: ConnectedCluster, error: Exception) -> None:
-        """Reports something that could not be removed. That changes no verdict."""
-
-    @abstractmethod
-    def note_forward(self, cluster: ConnectedCluster, pod: Object) -> None:
-        """Notes a pod that a port is forwarded to, so that a failure shows its log."""
-
-    @abstractmethod
-    def new_sample_file(self) -> Path | None:
-        """Returns a path next to the record for the samples of a probe, if the run has a record."""
-
-    @abstractmethod
-    def record_edges(
-        self, cluster: ConnectedCluster, edges: list[Edge], namespaces: Collection[str]
-    ) -> None:
-        """Adds observed edges to the dependency map, beside those that the workloads of ``namespaces`` declare."""
-
-    # What needs the hooks and fixtures of pytest
-
-    @abstractmethod
-    def databases_in(self, cluster: ConnectedCluster, namespace: str) -> list[Database]:
-        """Returns the databases of a namespace, with those that the restore plan declares or a plugin finds."""
-
-    @abstractmethod
-    def run_checks(
-        self,
-        cluster: ConnectedCluster,
-        ids: tuple[str, ...],
-        namespace: str,
-        optional: Collection[str] = (),
-    ) -> None:
-        """Runs checks as `Cluster.check` describes. An ``optional`` one may skip all of its subjects."""
+def _forget_fixture_namespace(cluster: ConnectedCluster, namespace: str) -> None:
+    cluster.fixture_namespaces = [name for name in cluster.fixture_namespaces if name != namespace]

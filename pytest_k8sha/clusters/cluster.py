@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Self, cast
 from filelock import FileLock
 
 from pytest_k8sha.clusters.capabilities import Capabilities, probe
-from pytest_k8sha.clusters.faults import journalled
+from pytest_k8sha.clusters.faults import InjectedFault, journalled
 from pytest_k8sha.clusters.journalled_storage import JournalledStorage
 from pytest_k8sha.clusters.kube import foreign_requests, kubeconfig
 from pytest_k8sha.clusters.kube.client import Client
@@ -291,7 +291,12 @@ class ConnectedCluster(Verbs):
                 f"the impact ceiling of {self.name} is {self.ceiling}; faults need disrupt"
             )
 
-        return journalled(self.name, faults, self.guard.journal)
+        return journalled(self.name, faults, self.guard.journal, self.injected_faults)
+
+    @cached_property
+    def injected_faults(self) -> list[InjectedFault]:
+        """The faults that this process has injected, and what they hit. A measurement needs one during its block."""
+        return []
 
     @cached_property
     def etcd(self) -> Etcd:

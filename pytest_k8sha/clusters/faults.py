@@ -3,15 +3,24 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
-from pytest_k8sha.clusters import fault_log
 from pytest_k8sha.clusters.providers.base import Faults, SupportsPartitions
+from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import ObjectRef
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.safety.journal import Journal
+
+
+@dataclass(frozen=True)
+class InjectedFault:
+    """A fault that took effect. ``targets`` are pods and nodes; without any, it concerns the whole cluster."""
+
+    targets: Sequence[ObjectRef] = ()
+    at: float = field(default_factory=clock.now)
 
 
 class _Target(NamedTuple):
@@ -39,15 +48,20 @@ _TARGETS = (
 )
 
 
-def journalled(cluster: str, faults: Faults, journal: Journal | None) -> Faults:
-    """Wraps the faults so that running measurements learn of each, and a ``journal`` has it before its injection."""
-    return cast("Faults", JournalledFaults(cluster, faults, journal))
+def journalled(
+    cluster: str, faults: Faults, journal: Journal | None, injected: list[InjectedFault]
+) -> Faults:
+    """Wraps the faults so that a ``journal`` has each before its injection, and ``injected`` after it."""
+    return cast("Faults", JournalledFaults(cluster, faults, journal, injected))
 
 
 class JournalledFaults:
     """The faults of one cluster, with every method of `pytest_k8sha.clusters.providers.base.Faults`."""
 
-    def __init__(self, cluster: str, faults: Faults, journal: Journal | None) -> None:
+    def __init__(
+        self, cluster: str, faults: Faults, journal: Journal | None, injected: list[InjectedFault]
+    ) -> None:
+        self._injected = injected
         self._cluster = cluster
         self._faults = faults
         self._journal = journal
@@ -90,9 +104,9 @@ class JournalledFaults:
     def _note(self, arguments: Mapping[str, Any]) -> None:
         """Logs a fault on the control plane or on a node. One on a pod is logged by its experiment."""
         if "component" in arguments:
-            fault_log.note(self._cluster)
+            self._injected.append(InjectedFault())
         elif not (arguments.get("container") or arguments.get("pod")):
-            fault_log.note(self._cluster, [ObjectRef("Node", arguments["node"])])
+            self._injected.append(InjectedFault([ObjectRef("Node", arguments["node"])]))
 
     def heal(self) -> None:
         self._faults.heal()

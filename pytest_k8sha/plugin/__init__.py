@@ -141,10 +141,15 @@ def pytest_runtest_logstart() -> None:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item: pytest.Item) -> None:
+    """Describes the test to its measurements. A probe can start without any fixture."""
     if _BLOCKS in sys.modules or ROOT_FIXTURE in getattr(item, "fixturenames", ()):
-        from pytest_k8sha.plugin.fixture_support.measured_test import begin
+        from pytest_k8sha.experiments.probes.fault_events import measured_test
+        from pytest_k8sha.plugin.item_state import case_of, is_search
 
-        begin(item)
+        case = case_of(item)
+        measured_test.fixtures = getattr(item, "funcargs", {})  # pytest fills it during the set-up
+        measured_test.needs_fault = case is None or not (case.spec or is_search(item))
+        measured_test.has_measured_fault = False
 
 
 @pytest.hookimpl(wrapper=True, trylast=True)

@@ -435,11 +435,16 @@ def availability(_k8sha: Session, request: pytest.FixtureRequest) -> Callable[..
     from pytest_k8sha.plugin.fixture_support.fixture_helpers import prober
     from pytest_k8sha.plugin.fixture_support.running_test import KEY
 
-    return prober(_k8sha, request.config.stash[KEY], request)
+    return prober(_k8sha, request.config.stash[KEY].test, request)
 
 
 @pytest.fixture
-def chaos(_k8sha: Session, cluster: Cluster, judge: Judge, request: pytest.FixtureRequest) -> Chaos:
+def chaos(
+    _k8sha: Session,
+    cluster: Cluster,
+    judge: Judge,  # noqa: ARG001 - it makes the verdict follow from the findings
+    request: pytest.FixtureRequest,
+) -> Chaos:
     """Runs Chaos Mesh manifests and other experiment files, in the test's namespace and under its traffic.
 
     See docs/chaos-mesh.md.
@@ -450,10 +455,10 @@ def chaos(_k8sha: Session, cluster: Cluster, judge: Judge, request: pytest.Fixtu
             with availability(pytest_k8sha.apiread(cluster), rate=10, objective="downtime <= 30s"):
                 chaos.run("restart-scheduler.yaml")
     """
-    from pytest_k8sha.plugin.fixture_support.chaos_arguments import state_of
+    from pytest_k8sha.api.chaos import chaos_on
     from pytest_k8sha.plugin.fixture_support.running_test import KEY
 
-    return state_of(_k8sha, request.node).on(cluster, judge, request.config.stash[KEY])
+    return chaos_on(cluster, request.config.stash[KEY].test)
 
 
 @pytest.fixture(scope="session")

@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from pytest_k8sha.core.catalogue.declaration import CheckSpec, spec_of
+from pytest_k8sha.api.running_test import Attempt
+from pytest_k8sha.core.catalogue.declaration import spec_of
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.settings import bundled
@@ -37,27 +38,16 @@ class Needs:
 
 
 @dataclass
-class Case:
-    """One test item that uses the plugin. ``cluster`` is empty when it runs on none or across all."""
+class Case(Attempt):
+    """One test item that uses the plugin."""
 
     item: pytest.Item
-    spec: CheckSpec | None
     needs: Needs
-    cluster: str
     everywhere: bool
     """The test uses the whole fleet."""
     overlooks: bool
     """The test inspects the fleet as it is: a missing cluster is a finding, not a reason to stop. Only for tests with
     the impact observe; any other test checks each cluster's impact ceiling first."""
-    judged: bool
-    """The verdict comes from the judge: a check, or a test that uses the fixture `judge`."""
-    judge: Judge = field(default_factory=Judge)
-    namespaces: list[str] = field(default_factory=list)
-    """Namespaces that the test uses, for the diagnostics."""
-    used: dict[str, dict[str, None]] = field(default_factory=dict)
-    """The namespaces in which each cluster's methods were called, as ordered sets."""
-    forwarded: dict[str, list[tuple[str, str]]] = field(default_factory=dict)
-    """By cluster, the namespace and name of each pod that a port was forwarded to, the latest first."""
     started: str = ""
     duration: float = 0.0
     concluded: bool = False
@@ -75,12 +65,6 @@ class Case:
     def is_bundled(self) -> bool:
         """Whether this is a check of the suites or of a system."""
         return self.spec is not None and _is_in_suites(self.item.path)
-
-    def namespaces_on(self, cluster: str) -> list[str]:
-        """Returns the namespaces of the test on one cluster."""
-        created = self.namespaces if cluster == self.cluster else []
-        used = self.used.get(cluster, {})
-        return list(dict.fromkeys([*created, *used]))
 
     def describe(self) -> dict[str, Any]:
         """Returns the record fields of a result that are known before the test runs."""
@@ -157,6 +141,11 @@ def has_chaos_marker(item: Any) -> bool:
     """Returns whether a test asks for experiments. Without arguments, the marker is only a label for ``-m``."""
     marker = item.get_closest_marker("chaos")
     return marker is not None and bool(marker.args or marker.kwargs)
+
+
+def folders_of(item: pytest.Item) -> list[Path]:
+    """Returns where a relative path is looked up: beside the test file, and then in the project's root folder."""
+    return [item.path.parent, item.config.rootpath]
 
 
 def uses_chaos(item: Any) -> bool:

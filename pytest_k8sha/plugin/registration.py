@@ -74,15 +74,14 @@ def register(session: Session) -> None:
 
 def _follow_tests(session: Session) -> None:
     """Registers the hooks through which the methods of each cluster know the running test."""
-    test = running_test.PytestTest(session)
-    session.config.stash[running_test.KEY] = test
-    session.attach = test.attach
+    hooks = running_test.RunningTestHooks(session)
+    session.config.stash[running_test.KEY] = hooks
+    session.attach = hooks.attach
 
     manager = session.config.pluginmanager
-    manager.register(ChaosMarker(session, test), "k8sha-chaos-marker")
-    manager.register(test, "k8sha-running-test")
-    manager.register(Questions(test.results), "k8sha-questions")
-    manager.register(test.tenant_cleanup, "k8sha-tenant-cleanup")
+    manager.register(ChaosMarker(session, hooks.test), "k8sha-chaos-marker")
+    manager.register(hooks, "k8sha-running-test")
+    manager.register(Questions(hooks.test.results), "k8sha-questions")
 
 
 class End:

@@ -44,7 +44,7 @@ from pytest_k8sha.core.safety.json_values import plain
 from pytest_k8sha.plugin.collection import twin_checks
 from pytest_k8sha.plugin.collection.bundled_suites import suite_of
 from pytest_k8sha.plugin.collection.requirements import require_of_cluster, unfit_for
-from pytest_k8sha.plugin.item_state import Case, case_of, renew
+from pytest_k8sha.plugin.item_state import Case, case_of
 from pytest_k8sha.plugin.output import inconclusive, pytest_reports
 from pytest_k8sha.plugin.output.failure_text import Body
 from pytest_k8sha.plugin.output.junit import INTERRUPTED
@@ -81,7 +81,6 @@ class Verdicts:
         if self.session.dry:
             return
 
-        renew(item)
         api_only.take_refusal()  # one from before this test says nothing about it
         case = case_of(item)
         if case is None:

@@ -8,8 +8,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters import fault_log
 from pytest_k8sha.clusters.dependencies.edges import Edge, Need
+from pytest_k8sha.clusters.faults import InjectedFault
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, UsageError
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.experiments.calls.agents import Agents
@@ -105,7 +105,9 @@ class Proxy:
                     raise Inconclusive(
                         f"the proxy finds no process of {fault.dependency.caller} on its nodes"
                     )
-                fault_log.note(self._cluster.name, map(ObjectRef.of, callers))
+                self._cluster.injected_faults.append(
+                    InjectedFault(list(map(ObjectRef.of, callers)))
+                )
             yield
 
     @contextmanager

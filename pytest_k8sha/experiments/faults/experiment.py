@@ -15,7 +15,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters import fault_log
+from pytest_k8sha.clusters.faults import InjectedFault
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import (
     EnvironmentFailure,
@@ -296,7 +296,7 @@ class Experiment:
 
         # Any other target, such as a member of the control plane, concerns the whole cluster.
         targets = [target.ref for target in plan.targets if target.kind in {"Pod", "Node"}]
-        fault_log.note(self.cluster.name, targets)
+        self.cluster.injected_faults.append(InjectedFault(targets))
 
     @contextmanager
     def judged(self, judge: Judge) -> Iterator[Experiment]:

@@ -10,7 +10,6 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self
 
-from pytest_k8sha.clusters.measured_test import running_test
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.assertions import blocks, caller
 from pytest_k8sha.core.errors import UsageError
@@ -18,7 +17,7 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.experiments.probes import enforcement
 from pytest_k8sha.experiments.probes.availability import SETTLE, Probe
 from pytest_k8sha.experiments.probes.availability import availability as plain_probe
-from pytest_k8sha.experiments.probes.fault_events import observing
+from pytest_k8sha.experiments.probes.fault_events import measured_test, observing
 from pytest_k8sha.experiments.probes.fault_scope.watch import FaultWatch
 from pytest_k8sha.experiments.probes.recovery_watch import (
     PROPAGATION,
@@ -71,7 +70,7 @@ class _EnforcedProbe(Probe):
         self._watch.mark_failbacks()
         self._doubt = enforcement.INTERRUPTED if was_interrupted else self._watch.doubt
         if self.objective is None:
-            if running_test.needs_fault and not was_interrupted:
+            if measured_test.needs_fault and not was_interrupted:
                 blocks.check_at_end(self._check_unread)
             return
 
@@ -88,7 +87,7 @@ class _EnforcedProbe(Probe):
         since = self.faults[-1].end if self.faults else self.began
         if self.faults:
             clock.pause(max((since or 0.0) + PROPAGATION - clock.now(), 0.0))
-        if self.faults or running_test.needs_fault:
+        if self.faults or measured_test.needs_fault:
             self._watch.await_steady(since or 0.0, RECOVERY_UNDER_FAULT)
         self._crashes = self._fault_watch.crashes()
 

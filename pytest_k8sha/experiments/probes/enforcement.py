@@ -8,11 +8,11 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.measured_test import running_test
 from pytest_k8sha.core.assertions import blocks
 from pytest_k8sha.core.assertions.blocks import ObjectiveMissed
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.experiments.probes.fault_events import measured_test
 from pytest_k8sha.experiments.probes.interval import Interval
 from pytest_k8sha.experiments.probes.machine_load import overload
 from pytest_k8sha.experiments.probes.objective import Clause, Objective
@@ -48,7 +48,7 @@ def missing_fault(subject: str, outage: Outage, watch: FaultWatch, *, is_url: bo
 
     doubt = "" if is_evident else watch.doubt(subject)
     if not doubt:
-        running_test.has_measured_fault = True
+        measured_test.has_measured_fault = True
         return ""
 
     earlier_faults = blocks.unmeasured_faults()

@@ -10,9 +10,9 @@ A measurement subclasses `FaultObserver`, and runs inside `observing`. The code 
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.assertions import blocks
@@ -39,8 +39,22 @@ class FaultObserver:
         """Called after `await_recovery` of all observers. The fault is undone next, even if this raises."""
 
 
+@dataclass
+class MeasuredTest:
+    """The measurements of the running test, and what the plugin says about that test."""
+
+    observers: list[FaultObserver] = field(default_factory=list)
+    """The running measurements, in the order in which they started. Those of a fixture can outlive the test."""
+    fixtures: Mapping[str, object] = field(default_factory=dict)
+    """The values of the fixtures that are set up by now. The clusters of the test are among them."""
+    needs_fault: bool = True
+    """False for a check, which may measure a baseline, and for a search, whose faults surround the test."""
+    has_measured_fault: bool = False
+    """Whether a fault has reached one of the measurements."""
+
+
 # This belongs to the process, since a test can start a probe without any fixture, and in any thread.
-_observers: list[FaultObserver] = []
+measured_test = MeasuredTest()
 
 
 @dataclass(eq=False)
@@ -80,18 +94,18 @@ class FaultEvent:
 
 
 def observers() -> list[FaultObserver]:
-    """Returns the running measurements, in the order in which they started."""
-    return list(_observers)
+    """Returns a copy of the running measurements, since another thread may start one."""
+    return list(measured_test.observers)
 
 
 @contextmanager
 def observing(observer: FaultObserver) -> Iterator[None]:
     """Tells ``observer`` of the faults during the block."""
-    _observers.append(observer)
+    measured_test.observers.append(observer)
     try:
         yield
     finally:
-        _observers.remove(observer)
+        measured_test.observers.remove(observer)
 
 
 @contextmanager

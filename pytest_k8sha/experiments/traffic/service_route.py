@@ -40,7 +40,7 @@ NO_POD = {"k8sha.dev/service": "deleted"}
 """A selector that matches no pod."""
 
 
-@dataclass
+@dataclass(eq=False)
 class ServiceRoute:
     """One port of a Service; ``port`` is its number or name, 0 for the first."""
 

@@ -1,45 +1,43 @@
 """`Cluster.traffic`: requests at a constant rate, from before a change until it has taken effect."""
 
+# ruff: noqa: SLF001 - `TrafficStats` is public, and these of its members are not for tests
+
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+import math
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
+from itertools import groupby
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.verbs.pods import pods_of
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.assertions.blocks import ObjectiveMissed
-from pytest_k8sha.core.errors import Inconclusive, UsageError, WaitTimeout
+from pytest_k8sha.core.assertions import blocks
+from pytest_k8sha.core.errors import Inconclusive, WaitTimeout
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.experiments.probes import enforcement
-from pytest_k8sha.experiments.probes.availability import SETTLE, Probe
-from pytest_k8sha.experiments.probes.fault_events import observing
+from pytest_k8sha.experiments.probes.availability import SETTLE, Probe, availability
+from pytest_k8sha.experiments.probes.fault_events import measured_test, observing
 from pytest_k8sha.experiments.probes.fault_scope.watch import FaultWatch
-from pytest_k8sha.experiments.probes.measurement import Measurement
 from pytest_k8sha.experiments.probes.objective import FASTEST, TIMES, Objective, pace
 from pytest_k8sha.experiments.probes.outage import LEAST, Fault
 from pytest_k8sha.experiments.probes.recovery_watch import PROPAGATION, RecoveryWatch
 from pytest_k8sha.experiments.probes.sample import Sample, completed
-from pytest_k8sha.experiments.probes.target import Target
-from pytest_k8sha.experiments.traffic import grpc_detection
-from pytest_k8sha.experiments.traffic.service_route import ServiceRoute, await_termination
-from pytest_k8sha.experiments.traffic.traffic_result import TrafficResult
+from pytest_k8sha.experiments.probes.summary import WINDOWS_KEPT, fault_data, summary
+from pytest_k8sha.experiments.traffic.service_route import await_termination
 from pytest_k8sha.experiments.traffic.users import TrafficStats
-from pytest_k8sha.models.routes.service_frontends import PATH
 from pytest_k8sha.models.workloads.namespaces import is_add_on, is_system
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import ConnectedCluster
-    from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.core.safety.journal import Journal
     from pytest_k8sha.core.verdicts.judge import Judge
+    from pytest_k8sha.experiments.probes.outage import Judgement, Outage
+    from pytest_k8sha.experiments.probes.target import Target
+    from pytest_k8sha.experiments.traffic.destination import Destination
 
 __tracebackhide__ = True  # pytest shows the test's line, not this module's frames
 
-PROTOCOLS = ("http", "grpc")
-SUCCESS = tuple(range(200, 300))
-"""Excludes redirects: a proxy or a login page sends one whether or not the service is up."""
 DEFAULT_RATE = 20.0
 DEFAULT_TIMEOUT = 2.0
 """The defaults of `Cluster.traffic`."""
@@ -47,110 +45,66 @@ RECOVERY = 60.0
 """Seconds that traffic continues after the block while requests still fail, unless its objective allows more."""
 
 
-@dataclass(frozen=True)
-class TrafficSpec:
-    """The arguments of `Cluster.traffic`."""
-
-    target: Any
-    path: str
-    namespace: str
-    port: int | str
-    host: str
-    ca: str | Path | None
-    headers: Mapping[str, str]
-    expect: str
-    rate: float
-    timeout: float
-    standby: Any
-    tunnel: bool
-    protocol: str = ""
-    request: bytes = b""
-    objective: str | None = None
-
-
-@dataclass(frozen=True)
-class _RoutedTarget(Target):
-    """A target whose host name is not resolved; ``route`` provides the addresses."""
-
-    route: Mapping[str, Any] = field(default_factory=dict)
-
-    def describe(self) -> dict[str, Any]:
-        return {**super().describe(), **self.route}
-
-
+@dataclass
 class Traffic:
-    """The traffic of one test. ``probe``, ``users`` and ``routes`` are set while it runs."""
+    """The traffic of one block. ``judge`` gets its timeline, and the file ``samples`` keeps its samples."""
 
-    probe: Probe
-    users: TrafficStats
-
-    def __init__(self, cluster: ConnectedCluster, spec: TrafficSpec) -> None:
-        self._cluster = cluster
-        self._spec = spec
-        self.routes: list[ServiceRoute] = []
+    destination: Destination
+    judge: Judge
+    journal: Journal | None = None
+    samples: Path | None = None
+    namespaces: Sequence[str] = ()
+    """Those that the test has used by the end of the block. The requests last until their old pods are gone."""
 
     @contextmanager
-    def running(
-        self,
-        start_probe: Callable[..., Probe],
-        judge: Judge,
-        namespaces: Callable[[], Sequence[str]],
-    ) -> Iterator[TrafficStats]:
-        """Runs the traffic during the block. ``judge`` gets the timeline for the report; ``namespaces`` returns the
-        namespaces that the test has used."""
-        spec = self._spec
-        with Measurement() as measurement:
-            target = self._target(measurement)
-            not_ready = [
-                cluster.await_applied() for cluster in (self._cluster, spec.standby) if cluster
-            ]
-            subject = target.name
-            if self.routes:
-                target = self._with_protocol(target)
-                suffix = " (gRPC)" if _is_grpc(target) else ""
-                subject = f"service/{self.routes[0].name}{suffix}"
+    def running(self, not_ready: Sequence[str] = ()) -> Iterator[TrafficStats]:
+        """Sends the requests during the block, and evaluates them after it. ``not_ready`` describes the workloads that
+        may explain a target that does not answer."""
+        destination = self.destination
+        standby = destination.spec.standby
+        target = destination.target()
+        subject = destination.name_of(target)
 
-            probe = self.probe = start_probe(target, settle=0, **self._probe_options())
-            self.users = TrafficStats(subject, probe.rate)
-            measurement.add_probe(probe)
-            self._await_steady(target, subject, not_ready)
+        with ExitStack() as stack:
+            probe = stack.enter_context(self._probe(target))
+            self._await_steady(probe, subject, not_ready)
 
-            standby = spec.standby.name if spec.standby else ""
+            users = TrafficStats(subject, probe.rate)
             watch = RecoveryWatch(probe)
-            result = TrafficResult(subject, watch, self.users, standby, judge)
+            result = TrafficResult(
+                subject, watch, users, standby.name if standby else "", self.judge
+            )
             fault_watch = self._fault_watch()
             try:
                 with fault_watch.running():
                     block = Fault("the test's own changes", clock.now())
                     try:
                         with observing(watch):
-                            yield self.users
-                    except ObjectiveMissed as error:
+                            yield users
+                    except blocks.ObjectiveMissed as error:
                         result.inner_failure = error
 
-                self._await_effects(watch, fault_watch, block, namespaces())
+                self._await_effects(watch, fault_watch, block)
                 probe.halt()
                 result.crashes = fault_watch.crashes()
                 result.no_fault = enforcement.missing_fault(
-                    subject, probe.outage(), fault_watch, is_url=not self.routes
+                    subject, probe.outage(), fault_watch, is_url=not destination.routes
                 )
             except BaseException as error:
-                measurement.close()
+                stack.close()
                 result.report_interruption(error)
                 raise
 
         result.mark_changes(block)
-        result.conclude("; ".join(route.problem for route in self.routes if route.problem))
+        result.conclude("; ".join(route.problem for route in destination.routes if route.problem))
 
-    def _probe_options(self) -> dict[str, Any]:
-        """Returns the rate, the timeout and the objective. The defaults are adapted to what the objective needs."""
-        spec = self._spec
+    def _probe(self, target: Target) -> Probe:
+        """Returns the probe. The default rate and timeout are adapted to what the objective needs."""
+        spec = self.destination.spec
         rate = spec.rate
         timeout = spec.timeout
-        if spec.objective is None:
-            return {"rate": rate, "timeout": timeout}
-
-        for clause in Objective.parse(spec.objective).clauses:
+        clauses = Objective.parse(spec.objective).clauses if spec.objective else ()
+        for clause in clauses:
             if clause.figure not in TIMES or clause.limit <= 0:
                 continue
             if spec.rate == DEFAULT_RATE:
@@ -158,30 +112,37 @@ class Traffic:
             if spec.timeout == DEFAULT_TIMEOUT:
                 timeout = min(timeout, clause.limit)
 
-        return {"rate": rate, "timeout": timeout, "objective": spec.objective}
+        return availability(
+            target,
+            rate=rate,
+            timeout=timeout,
+            objective=spec.objective,
+            settle=0,
+            samples=self.samples,
+            journal=self.journal,
+        )
 
     def _fault_watch(self) -> FaultWatch:
-        if not self.routes:
+        destination = self.destination
+        if not destination.routes:
             return FaultWatch()
 
         # The workloads behind an ingress controller or a gateway are unknown, like those behind a URL.
-        route = self.routes[0]
-        if self._spec.host or is_add_on(route.namespace) or is_system(route.namespace):
-            return FaultWatch(self._cluster)
-        return FaultWatch(self._cluster, [route.service])
+        route = destination.routes[0]
+        if destination.spec.host or is_add_on(route.namespace) or is_system(route.namespace):
+            return FaultWatch(destination.cluster)
+        return FaultWatch(destination.cluster, [route.service])
 
-    def _await_effects(
-        self, watch: RecoveryWatch, fault_watch: FaultWatch, block: Fault, namespaces: Sequence[str]
-    ) -> None:
+    def _await_effects(self, watch: RecoveryWatch, fault_watch: FaultWatch, block: Fault) -> None:
         """Keeps the traffic running until the changes of the block have taken effect, or the objective is missed."""
         watch.mark_failbacks()
         if not watch.has_missed_a_limit():
             fault_watch.await_rollouts()
-            for route in self.routes:
+            for route in self.destination.routes:
                 route.await_end_of_rollout()
 
-            for namespace in namespaces:
-                await_termination(self._cluster, namespace)
+            for namespace in self.namespaces:
+                await_termination(self.destination.cluster, namespace)
 
         block.end = clock.now()
         clock.pause(PROPAGATION)
@@ -189,89 +150,10 @@ class Traffic:
         watch.mark_failbacks()
         watch.await_steady(block.end, RECOVERY)
 
-    def _target(self, stack: ExitStack) -> Target:
-        """Returns what the probe requests: a URL as it is, or a Service through a route that ``stack`` keeps open."""
-        spec = self._spec
-        target = self._spec.target
-        ca = Path(spec.ca) if spec.ca else None
-        options: dict[str, Any] = {
-            "headers": spec.headers,
-            "status": SUCCESS,
-            "expect": spec.expect,
-            "ca": ca,
-        }
-        if isinstance(target, Target) or (isinstance(target, str) and "://" in target):
-            service_only = ["path", "port", "host", "namespace", "standby", "tunnel", "protocol"]
-            service_only += (
-                ["headers", "expect", "ca", "request"] if isinstance(target, Target) else []
-            )
-            ignored = [name for name in service_only if getattr(spec, name)]
-            if ignored:
-                raise UsageError(
-                    "these arguments apply to a Service only", value=", ".join(ignored)
-                )
-            if isinstance(target, Target):
-                return target
-            return Target(target, request=spec.request, **options)
-        if spec.standby is self._cluster:
-            raise UsageError("the standby must be another cluster", value=self._cluster.name)
-        if spec.protocol not in {"", *PROTOCOLS}:
-            raise UsageError("unknown protocol", value=spec.protocol, allowed=PROTOCOLS)
-        if spec.request and spec.protocol == "http":
-            raise UsageError(
-                "`request` applies to gRPC only", remedy='leave it out, or pass protocol="grpc"'
-            )
-
-        route = self._route(stack, self._cluster)
-        if spec.standby:
-            route["standby"] = self._route(stack, spec.standby)
-
-        primary = self.routes[0]
-        path = spec.path or (primary.service["metadata"].get("annotations") or {}).get(PATH, "")
-        host = spec.host or f"{primary.name}.{primary.namespace}.svc"
-        scheme = "https" if ca or primary.entry["port"] == 443 else "http"
-        return _RoutedTarget(f"{scheme}://{host}/{path.lstrip('/')}", route=route, **options)
-
-    def _with_protocol(self, http: Target) -> Target:
-        """Returns the HTTP target of a Service, or its gRPC equivalent if the test or the Service asks for that."""
-        spec = self._spec
-        if spec.protocol == "http":
-            return http
-
-        route = self.routes[0]
-        pods = pods_of(self._cluster.client, route.service)
-        grpc_probe = grpc_detection.find_probe(route.entry, pods)
-        if spec.protocol == "grpc" or spec.request:
-            return self._as_grpc(http, grpc_probe)
-        if not grpc_probe and not grpc_detection.is_declared(route.entry):
-            return http
-
-        try:
-            grpc = self._as_grpc(http, grpc_probe)
-        except UsageError:  # the arguments fit only HTTP, such as the path /healthz
-            return http
-        return grpc_detection.choose(http, grpc, timeout=spec.timeout, settle=SETTLE)
-
-    def _as_grpc(self, http: Target, grpc_probe: Object | None) -> Target:
-        method = self._spec.path.lstrip("/")
-        request = self._spec.request
-        if not method and not request:
-            request = grpc_detection.health_request(grpc_probe)
-        return replace(http, url=f"{grpc_detection.base_url(http)}/{method}", request=request)
-
-    def _route(self, stack: ExitStack, cluster: ConnectedCluster) -> dict[str, Any]:
-        spec = self._spec
-        cluster.require_real_pods("traffic")
-        route = ServiceRoute(cluster, cluster.get(spec.target, spec.namespace), spec.port)
-        route.await_workloads()
-        host, port = stack.enter_context(route.opened(tunnel=spec.tunnel))
-        self.routes.append(route)
-        return {"addresses": [host], "port": port, "cluster": cluster.name, "rotate_ports": True}
-
-    def _await_steady(self, target: Target, subject: str, not_ready: Sequence[str]) -> None:
+    def _await_steady(self, probe: Probe, subject: str, not_ready: Sequence[str]) -> None:
         """Waits for one error-free second, and measures from its start: nodes learn of new pods and ports with a
         delay."""
-        probe = self.probe
+        destination = self.destination
         count = max(LEAST, round(probe.rate))
 
         def latest() -> list[Sample]:
@@ -286,9 +168,8 @@ class Traffic:
                     f"{len(failures)} of the last {len(samples)} requests failed ({failures[-1]})"
                 )
 
-            if self._spec.standby and any(
-                sample.instance != self._cluster.name for sample in samples
-            ):
+            served_by = {sample.instance for sample in samples}
+            if destination.spec.standby and served_by - {destination.cluster.name}:
                 return "the standby is already serving requests"
             if len(samples) == count:
                 return ""
@@ -304,32 +185,146 @@ class Traffic:
                 describe=problem,
             )
         except WaitTimeout as error:
-            raise Inconclusive(
-                "\n".join(
-                    [
-                        f"{subject} does not answer steadily before any change: {error.last}",
-                        *not_ready,
-                    ]
-                ).strip(),
-                remedy=self._remedy(target),
-            ) from None
+            lines = [
+                f"{subject} does not answer steadily before any change: {error.last}",
+                *not_ready,
+            ]
+            remedy = destination.remedy(probe.target)
+            raise Inconclusive("\n".join(lines).strip(), remedy=remedy) from None
 
         probe.count_from(steady[0].sent)
 
-    def _remedy(self, target: Target) -> str:
-        """Returns what to do about a target that does not answer steadily."""
-        remedy = grpc_detection.remedy(
-            target, is_service=bool(self.routes), timeout=self._spec.timeout
+
+@dataclass
+class TrafficResult:
+    """Evaluates the requests after they have stopped. ``standby`` is the name of the standby cluster, or empty."""
+
+    subject: str
+    watch: RecoveryWatch
+    users: TrafficStats
+    standby: str
+    judge: Judge
+    inner_failure: blocks.ObjectiveMissed | None = None
+    """The failure of a measurement inside the block, such as lost writes. It is raised when the traffic has ended."""
+    no_fault: str = ""
+    """Why the requests say nothing about a fault; empty if one has reached the service."""
+    crashes: Sequence[str] = ()
+    """The crashes of the service's pods just after a rollout."""
+
+    def mark_changes(self, block: Fault) -> None:
+        """Marks the test's ``block`` as the cause of whatever no fault explains, such as the errors of a rollout."""
+        self.watch.mark_failbacks()
+        probe = self.watch.probe
+        first_fault = min((fault.start for fault in probe.faults), default=math.inf)
+        unexplained = [s for s in probe.outage().failures if block.start <= s.done < first_fault]
+
+        if unexplained:
+            block.end = unexplained[0].done  # the change had been made by then
+            probe.faults.insert(0, block)
+        elif not probe.faults and not self.no_fault:
+            probe.faults.append(block)
+
+    def conclude(self, route_problem: str) -> None:
+        """Raises `AssertionError` for a missed objective, and `Inconclusive` if the requests prove nothing."""
+        try:
+            self._evaluate(route_problem)
+        except (blocks.ObjectiveMissed, Inconclusive) as error:
+            if self.inner_failure is None:
+                raise
+            self.inner_failure.add_note(str(error))
+
+        if self.inner_failure is not None:
+            raise self.inner_failure
+
+    def _evaluate(self, route_problem: str) -> None:
+        outage = self._narrowed(self.watch.probe.outage())
+        self.users._conclude(outage, route_problem)
+
+        # Each clause of an objective allows for the requests that this machine did not send.
+        incomplete = (route_problem or outage.broken) if outage.objective else self.users._problem
+        if incomplete:
+            incomplete = self.users._not_measured(incomplete)
+
+        # That prevents a pass, but the failures that were measured have happened.
+        doubt = incomplete or self.watch.doubt or self._unused_standby(outage) or self.no_fault
+        judgements = enforcement.evaluate(outage, doubt) + enforcement.judge_crashes(self.crashes)
+        self._report(outage, judgements)
+
+        enforcement.enforce(self.subject, outage, judgements)
+        if incomplete:
+            raise Inconclusive(incomplete)
+        if not judgements:
+            blocks.check_at_end(lambda: self._check_unread(outage))
+
+    def _narrowed(self, outage: Outage) -> Outage:
+        """Starts the loss of a cluster at the last request that it answered. A busy container engine takes seconds to
+        begin the freeze, which are not part of the recovery."""
+        faults = list(outage.faults)
+        for event in self.watch.events:
+            if event.loses_cluster:
+                start = _last_answer(event.cluster, event.fault, outage.samples)
+                faults[faults.index(event.fault)] = replace(event.fault, start=start)
+        return replace(outage, faults=faults)
+
+    def report_interruption(self, error: BaseException) -> None:
+        """Reports the requests until an error ended the block, and adds their failures to its message."""
+        self.watch.mark_failbacks()
+        outage = self.watch.probe.outage()
+        self._report(outage, enforcement.evaluate(outage, enforcement.INTERRUPTED))
+
+        if self.inner_failure is not None:
+            error.add_note(str(self.inner_failure))
+        if outage.failed:
+            error.add_note("\n".join(enforcement.describe_requests(self.subject, outage)))
+
+    def _check_unread(self, outage: Outage) -> None:
+        """Checks what a test without an objective has not looked at."""
+        if not self.users._read:
+            enforcement.require_no_failures(self.subject, outage)
+
+        unused_standby = self._unused_standby(outage)
+        if unused_standby and not outage.failed and "answered_by" not in self.users._read:
+            raise Inconclusive(unused_standby)
+
+        # Traffic without a fault may be the baseline for another block of the test.
+        if self.no_fault and not measured_test.has_measured_fault:
+            raise Inconclusive(self.no_fault)
+
+    def _unused_standby(self, outage: Outage) -> str:
+        if not self.standby or outage.counted.instances[self.standby]:
+            return ""
+        return (
+            f"the standby {self.standby} served no request, so no failover was tested; "
+            "stop the primary inside the block, for example with cluster_lost(), or leave out standby="
         )
-        if remedy:
-            return remedy
 
-        if self.routes:
-            return self.routes[0].explain_silence(is_grpc=_is_grpc(target))
-        if _is_grpc(target):
-            return "check that the port serves gRPC: grpcs:// uses TLS, and grpc:// does not"
-        return "make it answer with a status of 2xx"
+    def _report(self, outage: Outage, judgements: Sequence[Judgement]) -> None:
+        timeline = summary(self.watch.probe, outage, self.subject, judgements)
+
+        # The report aligns the timelines of a test by their faults, so these keep their announced times.
+        timeline["faults"] = [fault_data(fault, outage.began) for fault in self.watch.probe.faults]
+        if self.standby:
+            timeline["answered"] = _answering_clusters(outage)[:WINDOWS_KEPT]
+        self.judge.timelines.append(timeline)
 
 
-def _is_grpc(target: Target) -> bool:
-    return target.url.startswith(("grpc://", "grpcs://"))
+def _last_answer(cluster: str, fault: Fault, samples: Sequence[Sample]) -> float:
+    """Returns the time during a fault's injection until which the cluster answered every request."""
+    last = fault.start
+    for sample in samples:
+        if fault.start <= sample.sent <= (fault.end or fault.start):
+            if not sample.ok or sample.instance != cluster:
+                break
+            last = sample.sent
+    return last
+
+
+def _answering_clusters(outage: Outage) -> list[dict[str, Any]]:
+    """Returns the periods in which one cluster answered every request, in seconds on the timeline."""
+    periods = []
+    sent = [sample for sample in outage.samples if sample.sent]
+    for name, group in groupby(sent, lambda sample: sample.instance if sample.ok else ""):
+        times = [round(sample.sent - outage.began, 4) for sample in group]
+        if name:
+            periods.append({"name": name, "start": times[0], "end": times[-1]})
+    return periods

@@ -50,8 +50,6 @@ class TrafficStats:
         """Why the samples may have missed failures; empty if they are complete."""
         self._read: set[str] = set()
         """The metrics that the test has read, of those that depend on the outcome of the requests."""
-        self._fault_ends: list[float] = []
-        """The times at which the test began to undo faults that would not have ended by themselves."""
 
     def _conclude(self, outage: Outage, problem: str = "") -> None:
         """Stores the samples after the traffic has ended."""
@@ -74,18 +72,6 @@ class TrafficStats:
         if not caller.is_printing():
             self._read.add(metric)
 
-    def _rescued(self, outage: Outage) -> bool:
-        """Whether requests failed until a fault was undone. The test itself then determined the outage's length."""
-        if outage.unrecovered:
-            return True
-
-        span = max(STEADY_SECONDS, LEAST / self._rate)
-        return any(
-            end - span <= sample.sent <= end
-            for sample in outage.failures
-            for end in self._fault_ends
-        )
-
     @property
     def sent(self) -> int:
         """The number of requests."""
@@ -103,18 +89,16 @@ class TrafficStats:
         """The total time without a successful request."""
         self._note_read("downtime")
         outage = self._measured()
-        return math.inf if self._rescued(outage) else outage.total.hi
+        return math.inf if outage.unrecovered else outage.total.hi
 
     @property
     def recovery(self) -> float:
         """The time from a fault until requests succeeded consistently; infinite if they never did."""
         self._note_read("recovery")
-        recovery = self._measured().recovery
-        if recovery is None:
+        outage = self._measured()
+        if outage.recovery is None:
             raise Inconclusive(NO_FAULT)
-        if self._rescued(self._measured()):
-            return math.inf
-        return recovery.hi
+        return math.inf if outage.unrecovered else outage.recovery.hi
 
     @property
     def answered_by(self) -> Counter[str]:
@@ -135,7 +119,7 @@ class TrafficStats:
 
         total, *by_fault = describe_requests(self._subject, outage)
         text = "; ".join([total, *by_fault]) if len(by_fault) > 1 else total
-        if self._rescued(outage):
+        if outage.unrecovered:
             text += "; until the fault was undone"
         return f"<{text}>"
 

@@ -2,38 +2,31 @@
 
 from __future__ import annotations
 
-from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-import pytest
-
-from pytest_k8sha.api.chaos import ChaosState, Wanted, resolve_path
+from pytest_k8sha.api.chaos import resolve_path
+from pytest_k8sha.api.running_test import Wanted
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.experiments.faults import files
 from pytest_k8sha.experiments.faults.abort import Abort
 from pytest_k8sha.experiments.faults.terms import ANY_NAMESPACE
 from pytest_k8sha.experiments.faults.variables import filled_texts
 from pytest_k8sha.experiments.probes.objective import Objective
-from pytest_k8sha.plugin.item_state import case_of, has_chaos_marker
-
-if TYPE_CHECKING:
-    from pytest_k8sha.plugin.session import Session
+from pytest_k8sha.plugin.item_state import folders_of, has_chaos_marker
 
 __tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
 
 KEYS = ("objective", "abort")
 
-_STATE = pytest.StashKey[ChaosState]()
 
-
-def read(item: Any) -> Wanted | None:
-    """Reads the marker ``chaos`` of a test; returns None without one. Contacts no cluster.
+def read(item: Any) -> Wanted:
+    """Reads the marker ``chaos`` of a test, if it has one. Contacts no cluster.
 
     Raises `UsageError` for an invalid marker, and `FileProblems` with all validation errors in its files.
     """
     if not has_chaos_marker(item):
-        return None
+        return Wanted()
 
     marker = item.get_closest_marker("chaos")
     # One on a function overrides that of its class or module, but a second one beside it would be lost.
@@ -54,35 +47,6 @@ def read(item: Any) -> Wanted | None:
     if objective is not None:
         Objective.parse(objective)
 
-    paths = tuple(resolve_path(_folders(item), name) for name in marker.args)
+    paths = tuple(resolve_path(folders_of(item), name) for name in marker.args)
     orders = tuple(files.load_for_test(filled_texts(paths, {}, lambda: ANY_NAMESPACE)))
     return Wanted(orders, objective, Abort.parse(abort) if abort is not None else None, paths)
-
-
-def state_of(session: Session, item: pytest.Item) -> ChaosState:
-    """Returns the state of a test. It is forgotten at its teardown, since a plugin may run the test again."""
-    if _STATE in item.stash:
-        return item.stash[_STATE]
-
-    case = case_of(item)
-
-    def mark_judged() -> None:
-        if case:
-            case.judged = True
-
-    item.stash[_STATE] = ChaosState(
-        read(item) or Wanted((), None, None),
-        session.faults,
-        compare=session.options.chaos_control,
-        folders=_folders(item),
-        has_fixture="chaos" in getattr(item, "fixturenames", ()),
-        may_skip=case is None or case.spec is not None,
-        mark_judged=mark_judged,
-    )
-    item.addfinalizer(partial(item.stash.__delitem__, _STATE))
-    return item.stash[_STATE]
-
-
-def _folders(item: pytest.Item) -> list[Path]:
-    """A path is relative to the test file, or else to the project's root folder."""
-    return [item.path.parent, item.config.rootpath]

@@ -15,11 +15,10 @@ import pytest
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive
-from pytest_k8sha.plugin.item_state import case_of, has_chaos_marker, judge_of
+from pytest_k8sha.plugin.item_state import case_of, has_chaos_marker
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.chaos import ChaosState
-    from pytest_k8sha.api.running_test import RunningTest
+    from pytest_k8sha.api.running_test import ChaosState, RunningTest
     from pytest_k8sha.plugin.session import Session
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
@@ -42,7 +41,7 @@ class ChaosMarker:
             yield
             return
 
-        state = self._test.chaos_state()
+        state = self._test.chaos
         with ExitStack() as stack:
             if not state.has_fixture:
                 stack.enter_context(self._running_marker(item, state, case.cluster))
@@ -65,13 +64,16 @@ class ChaosMarker:
         """Wraps the test function. Runs the experiment around it, or else leaves that to the first measurement."""
         from pytest_k8sha.experiments.faults.preflight import NoTargets
 
-        self._test.chaos_marker = state
+        def end() -> None:
+            state.is_left_to_marker = False
+
+        state.is_left_to_marker = True
         with ExitStack() as stack:
-            stack.callback(setattr, self._test, "chaos_marker", None)
+            stack.callback(end)
 
             live = None
             if cluster_name and _runs_around_function(item, state):
-                chaos = state.on(self._session.cluster(cluster_name), judge_of(item), self._test)
+                chaos = self._session.cluster(cluster_name).chaos
                 with suppress(NoTargets):  # the function may apply the workload
                     live = stack.enter_context(chaos.running())
 

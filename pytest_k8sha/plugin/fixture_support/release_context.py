@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.model import nonce
@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     import pytest
 
     from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.api.running_test import RunningTest
     from pytest_k8sha.plugin.session import Session
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
@@ -29,17 +30,17 @@ class ReleaseContext:
     cluster: Cluster
 
     @property
-    def _tracker(self) -> running_test.PytestTest:
-        return self.session.config.stash[running_test.KEY]
+    def _test(self) -> RunningTest:
+        return self.session.config.stash[running_test.KEY].test
 
     @property
     def request(self) -> pytest.FixtureRequest:
         """That of the fixture with a wider scope that is being set up, or else that of the test."""
-        return self._tracker.scope
+        return cast("pytest.FixtureRequest", self._test.scope)
 
     def search_path(self) -> list[Path]:
         """Returns the folders in which a relative path is looked up."""
-        return [self._tracker.test_folder(), self.session.config.rootpath]
+        return list(self._test.folders)
 
     def new_folder(self) -> Path:
         """Returns a private folder, which is deleted after the run."""

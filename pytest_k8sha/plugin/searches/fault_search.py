@@ -176,7 +176,7 @@ class FaultSearch:
                 )
                 raise UsageError(problem, value=name)
 
-        test = self._session.config.stash[running_test.KEY]
+        test = self._session.config.stash[running_test.KEY].test
         proxy = proxy_of(test, cluster, "k8sha_search", namespaces)
         proxy.hang_limit = spec.max_timeout + MARGIN
         runner = ProxiedTest(

@@ -76,7 +76,7 @@ def test_a_test_of_the_whole_fleet_has_a_turn_on_each_cluster(
     )
     needs = Needs(Impact.OBSERVE)
     item.stash[CASE] = Case(
-        item, None, needs, cluster="east", everywhere=False, overlooks=False, judged=True
+        item, needs, spec=None, cluster="east", everywhere=False, overlooks=False, judged=True
     )
     session: Any = SimpleNamespace(
         dry=False, names=["east", "west"], folder=SimpleNamespace(path=tmp_path)

@@ -8,7 +8,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters import fault_log
+from pytest_k8sha.clusters.faults import InjectedFault
 from pytest_k8sha.clusters.verbs.pods import pods_of
 from pytest_k8sha.clusters.verbs.timeouts import READY_TIMEOUT
 from pytest_k8sha.core import clock
@@ -33,20 +33,19 @@ from pytest_k8sha.experiments.connections.probing import probe_pods
 from pytest_k8sha.experiments.faults.blocks import empty_block, pod_storage
 from pytest_k8sha.experiments.faults.blocks.lost_cluster import frozen
 from pytest_k8sha.experiments.faults.blocks.lost_pod import LostPodEngine
-from pytest_k8sha.experiments.faults.faults import node_fault, pod_fault
+from pytest_k8sha.experiments.faults.engines.pods import PodsEngine
+from pytest_k8sha.experiments.faults.experiment import Experiment
+from pytest_k8sha.experiments.faults.faults import node_fault, pod_fault_spec
 from pytest_k8sha.experiments.faults.lock import ClusterLock
 from pytest_k8sha.experiments.probes.cpu_usage import Meter, meter
 from pytest_k8sha.experiments.probes.fault_events import FaultEvent, announced
-from pytest_k8sha.experiments.probes.measurement import Measurement
-from pytest_k8sha.experiments.probes.outage import Fault
 from pytest_k8sha.experiments.traffic.service_route import await_termination
 from pytest_k8sha.models.nodes.node_roles import is_control_plane
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.experiments.faults.experiment import Experiment
-    from pytest_k8sha.experiments.traffic.traffic import Traffic
+    from pytest_k8sha.experiments.traffic.service_route import ServiceRoute
 
 __tracebackhide__ = True  # pytest shows the test's line, not this module's frames
 
@@ -58,10 +57,11 @@ LEAST_FLOOD = 0.1
 
 @dataclass
 class WorkloadFaults:
-    """Injects the faults of `pytest_k8sha.Cluster`. The nodes at which ``traffic`` enters are spared."""
+    """Injects the faults of `pytest_k8sha.Cluster`. It spares the nodes at which the ``routes`` of the running
+    traffic enter."""
 
     cluster: ConnectedCluster
-    traffic: Sequence[Traffic]
+    routes: Sequence[ServiceRoute]
     is_block_empty: bool = False
     """Whether the test does nothing during the fault."""
 
@@ -99,7 +99,9 @@ class WorkloadFaults:
             "kill" if self.cluster.capabilities.missing(["faults:containers"]) else "container-kill"
         )
 
-        experiment = self._pod_fault(pod, "kill", action, container=container)
+        experiment = self._pod_fault(
+            pod, "kill", action, PodsEngine(self.cluster), container=container
+        )
         with self._running(experiment, workload, f"pod {name} is killed", lasts=False) as event:
             yield name
             event.before_undo()
@@ -119,18 +121,21 @@ class WorkloadFaults:
         engine = LostPodEngine(self.cluster, pod)
         timeout = READY_TIMEOUT + pod["spec"].get("terminationGracePeriodSeconds", 0)
 
-        experiment = self._pod_fault(pod, "lose-pod", "kill", engine=engine, prove_within=timeout)
+        experiment = self._pod_fault(pod, "lose-pod", "kill", engine, prove_within=timeout)
         with (
             self._running(experiment, workload, f"pod {name} is lost") as event,
             _held(event, None),
         ):
             yield name
 
-    def _pod_fault(self, pod: Object, name: str, action: str, **options: Any) -> Experiment:
+    def _pod_fault(
+        self, pod: Object, name: str, action: str, engine: PodsEngine, **options: Any
+    ) -> Experiment:
         namespaces = [pod["metadata"]["namespace"]]
         names = [pod["metadata"]["name"]]
         accept = ["outage", "budget"]
-        return pod_fault(self.cluster, name, action, namespaces, names, accept=accept, **options)
+        spec = pod_fault_spec(name, action, namespaces, names, accept=accept, **options)
+        return Experiment(self.cluster, spec, engine)
 
     @contextmanager
     def node_drained(
@@ -254,7 +259,7 @@ class WorkloadFaults:
     def cluster_lost(self, seconds: float | None = None) -> Iterator[None]:
         """Freezes all nodes during the block."""
         with frozen(self.cluster) as event, _held(event, seconds):
-            fault_log.note(self.cluster.name)
+            self.cluster.injected_faults.append(InjectedFault())
             yield
 
     @contextmanager
@@ -284,7 +289,8 @@ class WorkloadFaults:
                 with tenant_pods.running(cluster, burners) as pods:
                     before = self._meters(pods)
                     event.injected()
-                    fault_log.note(cluster.name, [ObjectRef("Node", node) for node in nodes])
+                    hit = [ObjectRef("Node", node) for node in nodes]
+                    cluster.injected_faults.append(InjectedFault(hit))
                     with _held(event, seconds):
                         yield cores
                     cores.extend(map(Meter.since, self._meters(pods), before, strict=True))
@@ -314,11 +320,6 @@ class WorkloadFaults:
         }
         return pod
 
-    def note_end(self) -> None:
-        """Tells the traffic that a fault is about to be undone, so that this does not count as a recovery."""
-        for traffic in self.traffic:
-            traffic.users._fault_ends.append(clock.now())  # noqa: SLF001 - not for tests
-
     def _pods(self, workload: Object) -> list[Object]:
         return eventually(
             lambda: list(
@@ -336,8 +337,7 @@ class WorkloadFaults:
 
     def _spared(self) -> set[str]:
         """Returns the nodes that the measurement depends on."""
-        routes = [route for traffic in self.traffic for route in traffic.routes]
-        entrances = {route.node for route in routes if route.cluster is self.cluster}
+        entrances = {route.node for route in self.routes if route.cluster is self.cluster}
         nodes = {
             node["metadata"]["name"]: node for node in self.cluster.resource("v1", "Node").list()
         }
@@ -357,14 +357,6 @@ class WorkloadFaults:
 
         if workload["kind"] != "Pod":
             self.cluster.wait(workload)
-
-    @contextmanager
-    def marked(self, name: str) -> Iterator[Fault]:
-        """Marks the block as a fault on the timeline of the running traffic."""
-        measurement = Measurement(traffic.probe for traffic in self.traffic)
-        fault = measurement.mark(Fault(name, clock.now()))
-        yield fault
-        fault.undone = clock.now()
 
 
 @contextmanager

@@ -8,16 +8,17 @@ doubt = watch.doubt("service/shop")  # empty if something has reached it
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters import fault_log
-from pytest_k8sha.clusters.measured_test import running_test
+from pytest_k8sha.clusters.cluster import ConnectedCluster
+from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import RequestError, WaitFailed
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.rollouts import is_on_delete
 from pytest_k8sha.core.text import listed
+from pytest_k8sha.experiments.probes.fault_events import measured_test
 from pytest_k8sha.experiments.probes.fault_scope.changes import (
     ClusterState,
     changed_objects,
@@ -28,7 +29,7 @@ from pytest_k8sha.experiments.probes.fault_scope.new_pods import NewPods
 from pytest_k8sha.models.workloads.namespaces import is_system
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cluster import ConnectedCluster
+    from pytest_k8sha.clusters.faults import InjectedFault
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.model import ObjectRef
 
@@ -48,21 +49,29 @@ class FaultWatch:
     ) -> None:
         self._cluster = cluster
         self._measured = measured
-        self._faults: list[fault_log.InjectedFault] = []
+        self._faults: dict[ConnectedCluster, list[InjectedFault]] = {}
+        """The faults of the block, for each cluster that had any."""
         self._before: dict[ConnectedCluster, ClusterState] = {}
         self._new_pods: list[NewPods] = []
 
     @contextmanager
     def running(self) -> Iterator[None]:
         """Wraps the block of the test."""
-        clusters = [self._cluster] if self._cluster else running_test.clusters()
-        for cluster in clusters if running_test.needs_fault else ():
+        clusters = [self._cluster] if self._cluster else _clusters_of_test()
+        for cluster in clusters if measured_test.needs_fault else ():
             # The test may have stopped the cluster already.
             with suppress(RequestError):
                 self._before[cluster] = self._read(cluster)
 
-        with fault_log.recording(self._faults):
+        began = clock.now()
+        try:
             yield
+        finally:
+            # The block of a fixture may have begun before the test's clusters were set up.
+            for cluster in {*clusters, *_clusters_of_test()}:
+                faults = [fault for fault in cluster.injected_faults if fault.at >= began]
+                if faults:
+                    self._faults[cluster] = faults
 
     def await_rollouts(self) -> None:
         """Waits for the rollouts that the block has started, and for the first seconds of their pods. A measurement
@@ -93,11 +102,11 @@ class FaultWatch:
 
         Call it when the changes of the block have taken effect.
         """
-        if not running_test.needs_fault:
+        if not measured_test.needs_fault:
             return ""
 
-        cluster = self._cluster
-        faults = [fault for fault in self._faults if not cluster or fault.cluster == cluster.name]
+        clusters = [self._cluster] if self._cluster else self._faults
+        faults = [fault for cluster in clusters for fault in self._faults.get(cluster, ())]
         if any(not self._measured or not fault.targets for fault in faults):
             return ""
 
@@ -141,21 +150,14 @@ class FaultWatch:
 
     def _other_clusters_hit(self) -> Iterator[str]:
         """Yields the node addresses of the other clusters that had a fault. `Cluster.address` returns one of them."""
-        names = {fault.cluster for fault in self._faults}
-        for cluster in running_test.clusters():
-            if cluster is self._cluster or cluster.name not in names:
-                continue
-
+        for cluster in self._faults.keys() - {self._cluster}:
             with suppress(RequestError):
                 for node in cluster.resource("v1", "Node").list():
                     for entry in value_at(node, "status.addresses") or ():
                         yield entry["address"]
 
     def _explain(self, subject: str, affected: set[ObjectRef]) -> str:
-        others = {fault.cluster for fault in self._faults}
-        if self._cluster:
-            others.discard(self._cluster.name)
-
+        others = {cluster.name for cluster in self._faults if cluster is not self._cluster}
         if affected:
             return (
                 f"the block affected only {listed(sorted(affected))}, on which {subject} is not known to depend; "
@@ -171,6 +173,15 @@ class FaultWatch:
             "and check that its selector and its namespace match a pod; "
             "after a change of a ConfigMap or a Secret, also restart the workload inside the block"
         )
+
+
+def _clusters_of_test() -> list[ConnectedCluster]:
+    """Returns the clusters that the running test has got from its fixtures."""
+    values = list(measured_test.fixtures.values())
+    fleet = measured_test.fixtures.get("fleet")
+    if isinstance(fleet, Mapping):
+        values += fleet.values()
+    return list(dict.fromkeys(value for value in values if isinstance(value, ConnectedCluster)))
 
 
 def _await_rollout(cluster: ConnectedCluster, workload: Object) -> bool:

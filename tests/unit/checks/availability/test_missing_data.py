@@ -95,6 +95,7 @@ def test_a_pod_that_stays_away_has_failed(
         ceiling=Impact.DISRUPT,
         state=SimpleNamespace(made=True),
         client=SimpleNamespace(discovery=discovery),
+        injected_faults=[],
     )
     wanted = experiment_spec(
         "delete",

@@ -7,7 +7,8 @@ from unittest.mock import MagicMock
 
 import pytest
 
-from pytest_k8sha.api.chaos import Chaos, Wanted
+from pytest_k8sha.api.chaos import Chaos
+from pytest_k8sha.api.running_test import ChaosState
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.experiments.faults import experiment, runner
@@ -36,9 +37,9 @@ def calls(monkeypatch: pytest.MonkeyPatch) -> Any:
 @pytest.fixture
 def chaos() -> Chaos:
     cluster = MagicMock(ceiling=Impact.DISRUPT)
-    test = MagicMock()
+    test = MagicMock(chaos=ChaosState(), judge=Judge(), attempt=None)
     test.ready_namespaces.return_value = ["test-1"]
-    return Chaos(cluster, Wanted((), None, None), Judge(), {}, compare=False, _test=test)
+    return Chaos(cluster, test)
 
 
 def test_measurements_finish_before_the_fault_is_undone(chaos: Chaos, calls: Any) -> None:

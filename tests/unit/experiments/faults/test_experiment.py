@@ -55,7 +55,9 @@ class RecordingEngine:
 
 
 def make_experiment(engine, **options):
-    cluster = SimpleNamespace(name="c", ceiling=Impact.DISRUPT, state=SimpleNamespace(made=True))
+    cluster = SimpleNamespace(
+        name="c", ceiling=Impact.DISRUPT, state=SimpleNamespace(made=True), injected_faults=[]
+    )
     # With `within`, the caller holds the cluster's lock, so the experiment sends no request.
     return Experiment(cluster, STOP_ETCD, engine, within=object(), **options)
 

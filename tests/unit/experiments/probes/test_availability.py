@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
-from pytest_k8sha.api.chaos import Chaos, Wanted
+from pytest_k8sha.api.chaos import Chaos
+from pytest_k8sha.api.running_test import ChaosState, Wanted
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
@@ -25,7 +27,7 @@ STOP = experiment_spec("stop", "stop", members={"component": "etcd"})
 def chaos(objective: str | None = None, abort: str | None = None) -> Chaos:
     wanted = Wanted((STOP,), objective, Abort.parse(abort) if abort else None)
     none: Any = None  # a cluster is not asked for anything here
-    return Chaos(none, wanted, Judge(), {}, compare=False)
+    return Chaos(none, Mock(chaos=ChaosState(wanted)))
 
 
 @pytest.mark.parametrize(

@@ -7,6 +7,9 @@ from unittest.mock import MagicMock
 
 import pytest
 
+from pytest_k8sha.clusters.cluster import ConnectedCluster
+from pytest_k8sha.clusters.faults import InjectedFault
+from pytest_k8sha.core import clock
 from pytest_k8sha.experiments.probes.fault_scope import watch
 
 
@@ -36,7 +39,7 @@ OBJECTS = {
     ],
 )
 def test_a_change_that_may_take_effect_later_is_no_fault(monkeypatch, kind, fields, counts):
-    monkeypatch.setattr(watch, "running_test", MagicMock(needs_fault=True))
+    monkeypatch.setattr(watch.measured_test, "needs_fault", True)
     objects = deepcopy(OBJECTS)
 
     def resource(_, listed):
@@ -51,3 +54,31 @@ def test_a_change_that_may_take_effect_later_is_no_fault(monkeypatch, kind, fiel
         objects[kind].update(fields)
 
     assert (not fault_watch.doubt("service/shop")) is counts
+
+
+def empty_cluster(name):
+    cluster = MagicMock(ConnectedCluster, injected_faults=[], guard=MagicMock(namespaces=[]))
+    cluster.name = name
+    cluster.resource().list.return_value = []
+    return cluster
+
+
+@pytest.mark.parametrize(
+    ("hit", "age", "doubt"),
+    [
+        ("east", 0, ""),
+        ("east", 60, "no fault or change"),
+        ("west", 0, "the faults were in cluster"),
+    ],
+)
+def test_a_fault_counts_only_in_the_measured_cluster_and_block(monkeypatch, hit, age, doubt):
+    fleet = {name: empty_cluster(name) for name in ("east", "west")}
+    monkeypatch.setattr(watch.measured_test, "fixtures", {"fleet": fleet})
+
+    fault_watch = watch.FaultWatch(fleet["east"])
+    with fault_watch.running():
+        fleet[hit].injected_faults.append(InjectedFault(at=clock.now() - age))
+
+    found = fault_watch.doubt("service/shop")
+    assert found.startswith(doubt)
+    assert bool(found) is bool(doubt)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 import threading
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from types import SimpleNamespace
 from typing import Any
@@ -18,10 +18,9 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.assertions import blocks
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.experiments.probes.availability import availability
 from pytest_k8sha.experiments.probes.fault_events import announced
 from pytest_k8sha.experiments.traffic import traffic
-from pytest_k8sha.experiments.traffic.traffic import TrafficSpec
+from pytest_k8sha.experiments.traffic.destination import Destination, TrafficSpec
 from pytest_k8sha.plugin.output.objective_lines import objective_lines
 
 pytestmark = pytest.mark.slow
@@ -48,23 +47,9 @@ class Shop(ThreadingHTTPServer):
         self.judge = Judge()
 
     def traffic(self, objective: str | None = None, rate: float = 5) -> Any:
-        cluster = SimpleNamespace(await_applied=str)
-        spec = TrafficSpec(
-            self.url,
-            "",
-            "",
-            0,
-            "",
-            None,
-            {},
-            "",
-            rate,
-            2.0,
-            None,
-            tunnel=False,
-            objective=objective,
-        )
-        return traffic.Traffic(cluster, spec).running(availability, self.judge, list)
+        spec = TrafficSpec(self.url, rate, 2.0, objective)
+        destination = Destination(SimpleNamespace(), spec, ExitStack())
+        return traffic.Traffic(destination, self.judge).running()
 
     def fail(self, requests: int) -> None:
         self.errors_left = requests

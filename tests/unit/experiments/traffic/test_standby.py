@@ -10,7 +10,7 @@ from pytest_k8sha.experiments.probes.fault_events import FaultEvent
 from pytest_k8sha.experiments.probes.outage import Fault
 from pytest_k8sha.experiments.probes.recovery_watch import RecoveryWatch
 from pytest_k8sha.experiments.probes.sample import RequestOutcome, Sample
-from pytest_k8sha.experiments.traffic.traffic_result import TrafficResult
+from pytest_k8sha.experiments.traffic.traffic import TrafficResult
 from pytest_k8sha.experiments.traffic.users import TrafficStats
 
 

@@ -11,7 +11,7 @@ from pytest_k8sha.core.errors import Inconclusive, UsageError
 from pytest_k8sha.experiments.probes.objective import Objective
 from pytest_k8sha.experiments.probes.outage import Fault, Outage
 from pytest_k8sha.experiments.probes.sample import RequestOutcome, Sample
-from pytest_k8sha.experiments.traffic.traffic_result import TrafficResult
+from pytest_k8sha.experiments.traffic.traffic import TrafficResult
 from pytest_k8sha.experiments.traffic.users import TrafficStats
 
 
@@ -91,10 +91,11 @@ def test_failures_are_counted_and_described() -> None:
     assert repr(users) == "<2 of 43 requests to service/shop failed from 1.0 s to 1.1 s: 2 refused>"
 
 
-@pytest.mark.parametrize(("taken_back", "bounded"), [(2.5, False), (4.5, True)])
-def test_an_outage_that_the_test_ended_has_no_length(taken_back: float, bounded: bool) -> None:
+@pytest.mark.parametrize("bounded", [False, True])
+def test_an_outage_that_the_test_ended_has_no_length(bounded: bool) -> None:
     """A service with all its pods in the lost zone must not pass because the zone came back soon."""
     users = TrafficStats("service/shop", 20)
-    users._fault_ends.append(taken_back)
-    users._conclude(outage("." * 20 + "x" * 20 + "." * 60))
+    samples = outage("." * 20 + "x" * 20 + "." * 60)
+    unrecovered = () if bounded else (replace(samples.faults[0], undone=2.5),)
+    users._conclude(replace(samples, unrecovered=unrecovered))
     assert (users.recovery < 90, users.downtime < 90) == (bounded, bounded)
