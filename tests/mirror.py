@@ -8,8 +8,8 @@ import tarfile
 from collections.abc import Mapping
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
+from pytest_k8sha.clusters.providers.local.components import NODES, STORE
 from pytest_k8sha.clusters.providers.local.download import Release, release_of
-from pytest_k8sha.clusters.providers.local.programs import ETCD_VERSION, KWOK_VERSION
 from pytest_k8sha.core.settings import DEFAULT_KUBERNETES
 
 
@@ -70,7 +70,7 @@ def publish_all(server: Files, programs: Mapping[str, bytes]) -> None:
     """Programs of a cluster at their official addresses on the mirror."""
     for name, body in programs.items():
         release = release_of(
-            name, {"etcd": ETCD_VERSION, "kwok": KWOK_VERSION}.get(name, DEFAULT_KUBERNETES)
+            name, {"etcd": STORE.version, "kwok": NODES.version}.get(name, DEFAULT_KUBERNETES)
         )
         assert release is not None
         if release.member:

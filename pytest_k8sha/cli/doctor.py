@@ -324,7 +324,7 @@ def _ports() -> Item:
 
 def _leftovers(settings: Settings) -> Iterator[Item]:
     """Lists the runs that have not cleaned up: those that were killed, and those that are still running."""
-    from pytest_k8sha.clusters.cleanup.recover import pending
+    from pytest_k8sha.clusters.runs import pending
 
     runs = pending(settings)
     killed = [run for run, running in runs.items() if not running]

@@ -177,18 +177,19 @@ def probe(
     """
     capabilities = Capabilities(version=str(client.get("/version").get("gitVersion", "")))
     capabilities.known.update(provided)
-    for step, prefixes in _STEPS.items():
+    # Each step, with the prefixes of the capabilities that it determines.
+    steps: dict[Callable[[Client, Capabilities], None], tuple[str, ...]] = {
+        _identity: (),
+        _groups: ("api", "kind"),
+        _metrics: ("metrics",),
+        partial(_nodes, lists=lists): ("nodes", "zones"),
+        _members: ("members",),
+        _permissions: ("can",),
+    }
+    for step, prefixes in steps.items():
         detect = partial(step, client, capabilities)
-        if step is _nodes:
-            detect = partial(_nodes, client, capabilities, lists)
-
         try:
-            eventually(
-                detect,
-                what=step.__name__,
-                timeout=RETRY_TIMEOUT,
-                accept=lambda _: True,
-            )
+            eventually(detect, what="a capability", timeout=RETRY_TIMEOUT, accept=lambda _: True)
         except K8shaError as error:
             problem = (
                 error.__cause__ if isinstance(error, WaitTimeout) and error.__cause__ else error
@@ -235,7 +236,7 @@ def _metrics(client: Client, capabilities: Capabilities) -> None:
         capabilities.known["metrics"] = "metrics.k8s.io answers"
 
 
-def _nodes(client: Client, capabilities: Capabilities, lists: Snapshot | None = None) -> None:
+def _nodes(client: Client, capabilities: Capabilities, lists: Snapshot | None) -> None:
     nodes: list[dict[str, Any]] = []
     with suppress(KindNotServed):
         nodes = lists.current("v1", "Node") if lists else client.resource("v1", "Node").list()
@@ -275,14 +276,3 @@ def _permissions(client: Client, capabilities: Capabilities) -> None:
         )
         if answer.get("status", {}).get("allowed"):
             capabilities.known[f"can:{name}"] = "SelfSubjectAccessReview"
-
-
-_STEPS: dict[Callable[[Client, Capabilities], None], tuple[str, ...]] = {
-    _identity: (),
-    _groups: ("api", "kind"),
-    _metrics: ("metrics",),
-    _nodes: ("nodes", "zones"),
-    _members: ("members",),
-    _permissions: ("can",),
-}
-"""Maps each detection step to the capability prefixes that it determines."""

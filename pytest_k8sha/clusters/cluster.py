@@ -194,7 +194,7 @@ class ConnectedCluster(Verbs):
         """
         # Certificates are enough: clusters with other credentials are reached through the proxy, which needs none.
         connect = kubeconfig.load(self.kubeconfig).connector(self._private)
-        return foreign_requests.observed(connect(), self.client)
+        return foreign_requests.observed(connect().api_client, self.client)
 
     @cached_property
     def capabilities(self) -> Capabilities:

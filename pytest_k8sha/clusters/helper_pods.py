@@ -115,17 +115,8 @@ def wait_for(
                 latest[index] = refresh(cluster, pod)
         return list(latest.values())
 
-    return _wait(
-        read,
-        len(pods),
-        until,
-        start_error,
-        timeout_error,
-        what=what,
-        timeout=timeout,
-        interval=interval,
-        growth=growth,
-    )
+    timing = {"what": what, "timeout": timeout, "interval": interval, "growth": growth}
+    return _wait(read, len(pods), until, start_error, timeout_error, **timing)
 
 
 def wait_for_selected(
@@ -134,11 +125,7 @@ def wait_for_selected(
     selector: str,
     *,
     count: int,
-    what: str,
-    timeout: float,
-    interval: float,
-    start_error: StartError | None = None,
-    timeout_error: TimeoutFailure | None = None,
+    **options: Any,
 ) -> list[Object]:
     """Like `wait_for`, for the pods that match a label selector. Returns the ready ones once there are ``count``."""
     resource = cluster.resource("v1", "Pod")
@@ -148,24 +135,15 @@ def wait_for_selected(
             pod for namespace in namespaces for pod in resource.list(namespace, labels=selector)
         ]
 
-    return _wait(
-        read,
-        count,
-        is_ready,
-        start_error,
-        timeout_error,
-        what=what,
-        timeout=timeout,
-        interval=interval,
-    )
+    return _wait(read, count, is_ready, **options)
 
 
 def _wait(
     read: Callable[[], list[Object]],
     count: int,
     until: Callable[[Object], bool],
-    start_error: StartError | None,
-    timeout_error: TimeoutFailure | None,
+    start_error: StartError | None = None,
+    timeout_error: TimeoutFailure | None = None,
     **timing: Any,
 ) -> list[Object]:
     latest: list[Object] = []

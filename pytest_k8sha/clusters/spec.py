@@ -466,14 +466,11 @@ def _resolve_paths(
         order.build = {
             i: absolute(folder, "clusters", name, "build", i) for i, folder in order.build.items()
         }
-        if (
-            order.provider == "twin"
-            and order.model_extra
-            and isinstance(order.keys.get("snapshot"), str)
-        ):
-            order.model_extra["snapshot"] = str(
-                absolute(Path(order.keys["snapshot"]), "clusters", name, "snapshot")
-            )
+        snapshot = order.keys.get("snapshot")
+        if order.provider == "twin" and order.model_extra and isinstance(snapshot, str):
+            path = absolute(Path(snapshot), "clusters", name, "snapshot")
+            order.model_extra["snapshot"] = str(path)
+
         if order.restore:
             order.restore = absolute(order.restore, "clusters", name, "restore")
 

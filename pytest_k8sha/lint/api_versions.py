@@ -8,7 +8,7 @@ from functools import cache, partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import object_types
-from pytest_k8sha.clusters.kube.normalize import group_of
+from pytest_k8sha.core.kubernetes.objects import group_in
 from pytest_k8sha.core.yaml_io.tree import Node
 
 if TYPE_CHECKING:
@@ -74,7 +74,7 @@ def class_of(version: str, kind: str) -> str:
     name = object_types.class_of(version, kind) if version.islower() else ""
     if not name or not {"apiVersion", "metadata"} <= object_types.fields(name).keys():
         return ""  # the client also has classes for parts of objects, such as V1Container
-    if kind not in SERVED or group_of(version) == group_of(SERVED[kind]):
+    if kind not in SERVED or group_in(version) == group_in(SERVED[kind]):
         return name
     return ""
 
@@ -82,7 +82,7 @@ def class_of(version: str, kind: str) -> str:
 @cache
 def not_served(version: str, kind: str) -> NotServed | None:
     """Returns why a kind is not served. None if it is, or if a CRD or another tool may define it."""
-    group = group_of(version)
+    group = group_in(version)
     if class_of(version, kind) or (version, kind) == ("v1", "Event"):
         return None
     if kind == "PodSecurityPolicy" and group in GROUPS:
@@ -90,7 +90,7 @@ def not_served(version: str, kind: str) -> NotServed | None:
         return NotServed("kind", f"no current Kubernetes serves {kind}", remedy)
 
     if kind in SERVED:
-        misspelt = get_close_matches(group.lower(), [group_of(SERVED[kind])], cutoff=0.9)
+        misspelt = get_close_matches(group.lower(), [group_in(SERVED[kind])], cutoff=0.9)
         # A custom resource may have the name of a built-in kind. Its group contains a dot.
         may_be_custom = "." in group and group not in GROUPS and not misspelt
         if may_be_custom and not object_types.class_of(version, kind):

@@ -21,6 +21,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.objects import is_kubernetes_group
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.runtime import garbage_collection
 from pytest_k8sha.core.text import listed, plural
@@ -424,7 +425,7 @@ def _by_kind_and_name(manifests: Iterable[Manifest]) -> dict[tuple[str, str, str
     Gateway, the checks are about Kubernetes' own."""
 
     def is_built_in(manifest: Manifest) -> bool:
-        return "." not in manifest.group or manifest.group.endswith(".k8s.io")
+        return is_kubernetes_group(manifest.group)
 
     built_in_last = sorted(manifests, key=is_built_in)
     return {(m.kind, m.namespace, m.name): m for m in built_in_last}

@@ -8,7 +8,12 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.core.kubernetes.objects import Object, annotations_of, labels_of
+from pytest_k8sha.core.kubernetes.objects import (
+    Object,
+    annotations_of,
+    is_kubernetes_group,
+    labels_of,
+)
 from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of, template_of
 from pytest_k8sha.core.kubernetes.selectors import is_label_selector, required_labels
 from pytest_k8sha.lint import kinds
@@ -226,7 +231,7 @@ def _is_custom_workload(manifest: Manifest) -> bool:
 
 def _is_custom(manifest: Manifest) -> bool:
     """Whether the object is a custom resource. The systems are loaded only if there is one."""
-    return "." in manifest.group and not manifest.group.endswith(".k8s.io")
+    return not is_kubernetes_group(manifest.group)
 
 
 def _is_passive(manifest: Manifest) -> bool:

@@ -103,13 +103,9 @@ def start(
                 faults.kill(component)
 
             # Drains need the disruption controller. No controller that replaces pods may run.
-            Control(Path(state.place)).order(
-                "flag",
-                component=CONTROLLER_MANAGER,
-                member=0,
-                name="controllers",
-                value="disruption,serviceaccount",
-            )
+            flags = {"controllers": "disruption,serviceaccount"}
+            control = Control(Path(state.place))
+            control.order("restart", component=CONTROLLER_MANAGER, member=0, flags=flags)
 
             # A running API server stays only if what it has cached for admission is still right.
             objects = _for_admission(snapshot)

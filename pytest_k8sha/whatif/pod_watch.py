@@ -5,7 +5,6 @@ from __future__ import annotations
 import threading
 from typing import TYPE_CHECKING, NamedTuple
 
-from pytest_k8sha.clusters.kube.watch import watch
 from pytest_k8sha.core.errors import Inconclusive, K8shaError
 from pytest_k8sha.core.kubernetes.conditions import condition
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
@@ -65,7 +64,7 @@ class PodWatch:
     def _run(self, version: str) -> None:
         try:
             while not self._ended:
-                for event in watch(self._pods, timeout=5.0, version=version):
+                for event in self._pods.watch(timeout=5.0, version=version):
                     if event.type == "RELISTED":
                         self.close("the watch missed events")
                         return

@@ -73,7 +73,7 @@ class ResettableCopy:
         # Scenarios run the controller manager with other controllers.
         name, _, value = controllers.flag(self._source, endpoints=False).partition("=")
         control = Control(Path(self.state.place))
-        control.order("flag", component=CONTROLLER_MANAGER, member=0, name=name, value=value)
+        control.order("restart", component=CONTROLLER_MANAGER, member=0, flags={name: value})
         loader.start_controllers(self.state, self._loaded, self._client)
 
     def _stop_controllers(self) -> None:

@@ -175,11 +175,12 @@ class Rig:
 
     def _add_learner(self, state: ClusterState, member: int) -> None:
         etcd = self._cluster(state).etcd
+        learner = {"peerURLs": ["https://127.0.0.99:2380"], "isLearner": True}
 
         # etcd answers 503 until its members have been connected for five seconds (HealthInterval in
         # etcdserver/server.go), and a fast machine creates the cluster sooner.
         eventually(
-            lambda: etcd.add_learner(member, "https://127.0.0.99:2380"),
+            lambda: etcd.ask(member, "/v3/cluster/member/add", learner, timeout=10.0),
             what="etcd accepts a learner",
             accept=lambda _: True,
         )

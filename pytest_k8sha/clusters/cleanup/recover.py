@@ -22,7 +22,6 @@ from pytest_k8sha.clusters.runs import (
     ENDING,
     is_running,
     kept_folders,
-    pending,
     remove_kept_folder,
     run_folders,
 )
@@ -147,6 +146,3 @@ def _remove_unfinished(
     else:
         result.removed.append(name)
     return result
-
-
-__all__ = ["Recovered", "pending", "recover", "settle", "sweep"]

@@ -309,29 +309,20 @@ class RunRecovery:
                 self._delete_objects_on(state, entries)
 
     def _delete_objects_on(self, state: ClusterState, entries: list[journal.Entry]) -> None:
+        result = self._result
         try:
             cluster = self._connect(state, entries)
-        except ClusterRecreated as error:
-            self._result.removed.append(f"objects on cluster {state.name}: {error.problem}")
-            return
-        except K8shaError as error:
-            self._result.remains.append(f"objects on cluster {state.name}: {error}")
-            return
-
-        cluster.guard.ceiling = Impact.EXERCISE
-        try:
-            ending = None if self.patient or not state.made else self._result.ending
+            cluster.guard.ceiling = Impact.EXERCISE
+            ending = None if self.patient or not state.made else result.ending
             sweeper = Sweep(
-                cluster,
-                self._result.removed,
-                self._result.remains,
-                dry_run=self.dry_run,
-                ending=ending,
+                cluster, result.removed, result.remains, dry_run=self.dry_run, ending=ending
             )
             sweeper.run(entry.data for entry in entries)
-            self._result.copies += sweeper.copies
+            result.copies += sweeper.copies
+        except ClusterRecreated as error:
+            result.removed.append(f"objects on cluster {state.name}: {error.problem}")
         except K8shaError as error:
-            self._result.remains.append(f"objects on cluster {state.name}: {error}")
+            result.remains.append(f"objects on cluster {state.name}: {error}")
 
     def _connect(self, state: ClusterState, entries: list[journal.Entry]) -> ConnectedCluster:
         """Returns the cluster if it matches the entries. Raises `ClusterRecreated` and other `K8shaError`."""

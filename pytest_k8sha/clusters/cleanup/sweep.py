@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.cleanup import volume_cleanup
 from pytest_k8sha.clusters.cleanup.ownership import JournalledObjects
 from pytest_k8sha.core.errors import ApiError, K8shaError, WaitTimeout
-from pytest_k8sha.core.kubernetes.objects import is_being_deleted, name_of
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted, is_kubernetes_group, name_of
 from pytest_k8sha.core.model import LABEL_RUN
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.safety.guard import Target, escape
@@ -27,11 +27,6 @@ BACKGROUND_DELETIONS: ExtensionPoint[tuple[str, str]] = ExtensionPoint(
 EARLY_DELETIONS: ExtensionPoint[tuple[str, str]] = ExtensionPoint("AddOn.early_deletions", tuple)
 
 _NAMESPACES = "/api/v1/namespaces"
-
-
-def _is_kubernetes_own(group: str) -> bool:
-    """Returns whether an API group is built into Kubernetes. Other groups have their own domain."""
-    return "." not in group or group.endswith(".k8s.io")
 
 
 def _is_deleted_early(path: str) -> bool:
@@ -121,7 +116,7 @@ class Sweep:
 
     def _may_have_custom_resources(self, path: str) -> bool:
         """Whether a collection may still have custom resources of the run. A chaos experiment, say, is gone by now."""
-        if _is_kubernetes_own(Target.of(path).group):
+        if is_kubernetes_group(Target.of(path).group):
             return False
         if self._ending is None:  # every namespace is awaited anyway
             return True

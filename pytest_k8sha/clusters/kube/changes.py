@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal
 
 from pytest_k8sha.core.fix import Change
-from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.core.kubernetes.objects import name_of, namespace_of, value_at
 from pytest_k8sha.core.kubernetes.owners import controller
 from pytest_k8sha.core.registry import ExtensionPoint, Lazy
 
@@ -160,9 +160,4 @@ def delete(obj: Mapping[str, Any]) -> Change:
 
 
 def _identity(obj: Mapping[str, Any]) -> tuple[str, str, str, str]:
-    return (
-        obj["apiVersion"],
-        obj["kind"],
-        obj["metadata"]["name"],
-        obj["metadata"].get("namespace", ""),
-    )
+    return obj["apiVersion"], obj["kind"], name_of(obj), namespace_of(obj)

@@ -22,7 +22,7 @@ from pytest_k8sha.clusters.kube.discovery import TIMEOUT, Discovery
 from pytest_k8sha.clusters.kube.listing import failed_lists
 from pytest_k8sha.clusters.kube.resources import Resource
 from pytest_k8sha.clusters.kube.transport import responses
-from pytest_k8sha.clusters.kube.transport.connection import Connection, Connector, private_file
+from pytest_k8sha.clusters.kube.transport.connection import Connection, private_file
 from pytest_k8sha.clusters.kube.transport.responses import ApiResponse
 from pytest_k8sha.clusters.kube.transport.retries import Retries
 from pytest_k8sha.core.errors import ApiError, Inconclusive, TransportError
@@ -33,7 +33,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.auth.credential_source import Credential
     from pytest_k8sha.core.safety.guard import Guard
 
-    _Make = Callable[[], Connection | ApiClient]
 
 __tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
 
@@ -56,13 +55,13 @@ class _Lease:
 class Client:
     """Requests to one cluster as one identity. Usable from several threads; each has connections of its own.
 
-    ``make`` builds a `Connection` or an ``ApiClient``; ``private`` is a folder (0700) for keys that must be files;
+    ``make`` builds a `Connection`; ``private`` is a folder (0700) for keys that must be files;
     ``headers`` are added to each request. The kubeconfig's impersonation applies unless they impersonate another user.
     """
 
     def __init__(
         self,
-        make: _Make,
+        make: Callable[[], Connection],
         *,
         guard: Guard,
         private: Path,
@@ -105,8 +104,7 @@ class Client:
         return connection.api_client
 
     def _connect(self) -> Connection:
-        created = self._make.connection() if isinstance(self._make, Connector) else self._make()
-        connection = created if isinstance(created, Connection) else Connection.of(created)
+        connection = self._make()
         connection.set_up_tls(connection.pools)
         return connection
 
@@ -214,13 +212,11 @@ class Client:
 
         rest = b""
         try:
-            for chunk in response.stream(amt=None):
+            for chunk in chunks_of(response, path):
                 *lines, rest = (rest + chunk).split(b"\n")
                 for line in filter(None, lines):
                     self.guard.learn_secrets(path, line)
                     yield line
-        except (urllib3.exceptions.HTTPError, OSError) as error:
-            raise _transport(error, "GET", path) from error
         finally:
             response.close()
 
@@ -235,14 +231,12 @@ class Client:
         """Sends another program's request, checked, labelled and journalled like ours. ``sent`` has ``query``,
         ``headers``, ``timeout`` and ``encode``, which serializes the checked body. The response to a GET is a stream.
         Raises `TransportError` and `ImpactRefused`."""
-        ticket = self.guard.admit(method, path, sent["query"], body)
-        reads = method == "GET"
         query = sent["query"]
-        headers = sent["headers"]
-        timeout = sent["timeout"]
+        ticket = self.guard.admit(method, path, query, body)
+        reads = method == "GET"
         data = sent["encode"](ticket.body)
         response = self._send(
-            method, path, query, data, content_type, headers, timeout, stream=reads
+            method, path, query, data, content_type, sent["headers"], sent["timeout"], stream=reads
         )
         if not reads:
             is_json = "json" in response.headers.get("Content-Type", "")
@@ -294,13 +288,7 @@ class Client:
         """The operations on one kind, as the server's discovery describes it."""
         return Resource(self, self.discovery.find(api_version, kind))
 
-    def impersonate(
-        self,
-        user: str,
-        groups: tuple[str, ...] = (),
-        uid: str = "",
-        extra: Mapping[str, str] | None = None,
-    ) -> Client:
+    def impersonate(self, user: str, groups: tuple[str, ...] = ()) -> Client:
         """The same connection, acting as another user; the server must allow this identity to impersonate."""
         headers = urllib3.HTTPHeaderDict(
             (name, value)
@@ -312,12 +300,6 @@ class Client:
 
         for group in groups:
             headers.add("Impersonate-Group", group)
-
-        if uid:
-            headers["Impersonate-Uid"] = uid
-
-        for key, value in (extra or {}).items():
-            headers.add(f"Impersonate-Extra-{key}", value)
 
         other = self._derive(self._make, headers, who=user)
         # Impersonation is only headers, so both clients share their connections.
@@ -350,7 +332,9 @@ class Client:
             lambda: self._connect().at(url, server_name), self._headers, who=self.who
         )
 
-    def _derive(self, make: _Make, headers: Mapping[str, str] | None, *, who: str) -> Client:
+    def _derive(
+        self, make: Callable[[], Connection], headers: Mapping[str, str] | None, *, who: str
+    ) -> Client:
         """Returns another client that shares this one's guard and discovery."""
         return Client(
             make,
@@ -462,7 +446,7 @@ def _in_utf8(value: str) -> str:
 
 
 def chunks_of(response: urllib3.BaseHTTPResponse, path: str) -> Iterator[bytes]:
-    """Yields the body of a relayed GET as it arrives. Raises `TransportError` if it is cut off."""
+    """Yields the body of a GET as it arrives. Raises `TransportError` if it is cut off."""
     try:
         yield from response.stream(amt=None)
     except (urllib3.exceptions.HTTPError, OSError) as error:

@@ -219,19 +219,12 @@ class Discovery:
             for res in (res for res in listed if "/" not in res["name"]):
                 plural = res["name"]
                 namespaced = bool(res.get("namespaced"))
-                short = res.get("shortNames", [])
+                short = frozenset(res.get("shortNames", []))
                 subs = {
                     name.partition("/")[2]: verbs[name]
                     for name in verbs
                     if name.startswith(f"{plural}/")
                 }
                 yield Kind(
-                    group_name,
-                    version,
-                    res["kind"],
-                    plural,
-                    namespaced,
-                    verbs[plural],
-                    subs,
-                    frozenset(short),
+                    group_name, version, res["kind"], plural, namespaced, verbs[plural], subs, short
                 )

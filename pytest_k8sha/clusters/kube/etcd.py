@@ -95,7 +95,6 @@ class EtcdMember:
     name: str
     learner: bool
     client_urls: tuple[str, ...]
-    peer_urls: tuple[str, ...]
 
 
 class KeyValue(NamedTuple):
@@ -172,17 +171,16 @@ class Etcd:
 
     def members(self, member: int, *, timeout: float = TIMEOUT) -> list[EtcdMember]:
         """The list of members as one member has it."""
-        members = []
         response = self.ask(member, "/v3/cluster/member/list", timeout=timeout)
-        for entry in response.get("members") or []:
-            name = str(entry.get("name", ""))
-            is_learner = bool(entry.get("isLearner", False))
-            client_urls = tuple(entry.get("clientURLs") or ())
-            peer_urls = tuple(entry.get("peerURLs") or ())
-            members.append(
-                EtcdMember(_hex(entry.get("ID")), name, is_learner, client_urls, peer_urls)
+        return [
+            EtcdMember(
+                id=_hex(entry.get("ID")),
+                name=str(entry.get("name", "")),
+                learner=bool(entry.get("isLearner", False)),
+                client_urls=tuple(entry.get("clientURLs") or ()),
             )
-        return members
+            for entry in response.get("members") or []
+        ]
 
     def alarms(self, member: int, *, timeout: float = TIMEOUT) -> list[tuple[str, str]]:
         """The raised alarms: the id of the member that raised it, and its name such as ``NOSPACE``."""
@@ -197,13 +195,8 @@ class Etcd:
 
     def value(self, member: int, key: str, *, timeout: float = TIMEOUT) -> bytes | None:
         """The raw value of a key as this member has stored it (a serializable read); None where there is none."""
-        response = self.ask(
-            member,
-            "/v3/kv/range",
-            {"key": _b64(key.encode()), "serializable": True},
-            timeout=timeout,
-        )
-        pairs = response.get("kvs") or []
+        body = {"key": _b64(key.encode()), "serializable": True}
+        pairs = self.ask(member, "/v3/kv/range", body, timeout=timeout).get("kvs") or []
         if not pairs:
             return None
         return base64.b64decode(pairs[0].get("value", ""))
@@ -214,10 +207,7 @@ class Etcd:
         end = prefix[:-1] + chr(ord(prefix[-1]) + 1)
         body = {"key": _b64(prefix.encode()), "range_end": _b64(end.encode())}
         pairs = self.ask(member, "/v3/kv/range", body, timeout=timeout).get("kvs") or []
-        return {
-            base64.b64decode(pair["key"]).decode(): base64.b64decode(pair.get("value", ""))
-            for pair in pairs
-        }
+        return {pair.key.decode(): pair.value for pair in map(_key_value, pairs)}
 
     def revision(self, member: int, *, timeout: float = TIMEOUT) -> int:
         """Returns the revision of the store."""
@@ -264,23 +254,19 @@ class Etcd:
 
     # --- writes ---
 
-    def compact(self, member: int, revision: int, *, timeout: float = 30.0) -> None:
+    def compact(self, member: int, revision: int) -> None:
         """Compacts the history before ``revision``, and waits until it is removed from disk."""
-        self.ask(
-            member,
-            "/v3/kv/compaction",
-            {"revision": str(revision), "physical": True},
-            timeout=timeout,
-        )
+        body = {"revision": str(revision), "physical": True}
+        self.ask(member, "/v3/kv/compaction", body, timeout=30.0)
 
-    def defragment(self, member: int, *, timeout: float = 60.0) -> None:
+    def defragment(self, member: int) -> None:
         """Releases the free pages of one member, which serves no requests meanwhile."""
-        self.ask(member, "/v3/maintenance/defragment", timeout=timeout)
+        self.ask(member, "/v3/maintenance/defragment", timeout=60.0)
 
-    def disarm(self, member: int, whose: str, alarm: str, *, timeout: float = 10.0) -> None:
+    def disarm(self, member: int, whose: str, alarm: str) -> None:
         """Disarms an alarm of the member with the id ``whose``."""
         body = {"action": "DEACTIVATE", "memberID": str(int(whose, 16)), "alarm": alarm}
-        self.ask(member, "/v3/maintenance/alarm", body, timeout=timeout)
+        self.ask(member, "/v3/maintenance/alarm", body, timeout=10.0)
 
     def put(self, member: int, key: str, value: bytes, *, timeout: float = TIMEOUT) -> None:
         self.ask(
@@ -297,15 +283,6 @@ class Etcd:
             ],
         }
         return bool(self.ask(member, "/v3/kv/txn", transaction, timeout=timeout).get("succeeded"))
-
-    def add_learner(self, member: int, peer_url: str, *, timeout: float = 10.0) -> None:
-        """Adds a learner (a non-voting member), to be started at ``peer_url``."""
-        self.ask(
-            member,
-            "/v3/cluster/member/add",
-            {"peerURLs": [peer_url], "isLearner": True},
-            timeout=timeout,
-        )
 
     # --- transport ---
 

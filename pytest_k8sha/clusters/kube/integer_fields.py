@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 from typing import Any
 
+from pytest_k8sha.core.kubernetes.objects import group_of
+
 _INTEGER_FIELD = re.compile(
     r"replicas|port|\w+(Replicas|Port|Seconds|Threshold|HistoryLimit)|minAvailable|maxUnavailable|maxSurge|maxSkew"
     r"|parallelism|completions|backoffLimit|runAsUser|runAsGroup|fsGroup"
@@ -23,8 +25,7 @@ def convert_placeholders(written: Any, filled: Any) -> None:
     if filled is written or not isinstance(filled, dict):
         return
 
-    group = str(filled.get("apiVersion")).rpartition("/")[0]
-    if group in _API_GROUPS:
+    if group_of(filled) in _API_GROUPS:
         _convert(written.get("spec"), filled.get("spec"))
 
 

@@ -43,7 +43,7 @@ class Context:
         return str(self._part("clusters", "cluster").get("server", ""))
 
     def connector(self, private: Path) -> Connector:
-        """Makes an ``ApiClient`` with each call; certificates and keys are put into files below ``private`` (0700).
+        """Makes a `Connection` with each call; certificates and keys are put into files below ``private`` (0700).
 
         A call raises `EnvironmentFailure` when the credentials cannot be used, such as an exec plugin that fails.
         """

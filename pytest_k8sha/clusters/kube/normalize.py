@@ -13,7 +13,13 @@ from typing import Any
 
 from pytest_k8sha.core.add_ons import IgnoredMetadata
 from pytest_k8sha.core.kubernetes.containers import all_containers
-from pytest_k8sha.core.kubernetes.objects import Object, annotations_of, is_being_deleted, labels_of
+from pytest_k8sha.core.kubernetes.objects import (
+    Object,
+    annotations_of,
+    group_of,
+    is_being_deleted,
+    labels_of,
+)
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
@@ -112,6 +118,9 @@ EMPTY = frozenset(
 others depending on their version. Elsewhere it has a meaning: ``podSelector: {}`` selects every pod, and
 ``emptyDir: {}`` is a volume."""
 
+_DOMAIN_KINDS = {("scheduling.k8s.io", "PriorityClass"), ("discovery.k8s.io", "EndpointSlice")}
+"""The kinds with a rule in `skipped` that are not `built_in`, because their group is a domain."""
+
 _RESOLUTION = 1
 """Object timestamps have a resolution of one second."""
 
@@ -121,15 +130,10 @@ IGNORED_METADATA: ExtensionPoint[IgnoredMetadata] = ExtensionPoint(
 )
 
 
-def group_of(api_version: str) -> str:
-    """The API group: an object is the same one in each version of its group."""
-    return api_version.rpartition("/")[0]
-
-
 def built_in(obj: Mapping[str, Any]) -> str:
     """Returns the kind of a built-in object; empty for a custom API group, which may reuse a kind name, such as the
     namespaces of a message broker."""
-    if "." in group_of(str(obj.get("apiVersion", ""))):
+    if "." in group_of(obj):
         return ""
     return str(obj.get("kind", ""))
 
@@ -143,13 +147,10 @@ def skipped(obj: Mapping[str, Any]) -> str:
     namespace = str(meta.get("namespace", ""))
     labels = labels_of(obj)
     annotations = annotations_of(obj)
-    group = group_of(str(obj.get("apiVersion", "")))
+    group = group_of(obj)
     if (group, kind) in NEVER:
         return f"{kind} objects are made by the cluster"
-    if (group, kind) not in {
-        ("scheduling.k8s.io", "PriorityClass"),
-        ("discovery.k8s.io", "EndpointSlice"),
-    }:
+    if (group, kind) not in _DOMAIN_KINDS:
         # The rules for a kind do not apply to a custom resource with the same kind name.
         kind = built_in(obj)
 
@@ -231,7 +232,7 @@ def normal(obj: Mapping[str, Any]) -> Object:
 
     labels: tuple[str, ...] = RUN_LABELS
     annotations = (*ANNOTATIONS.get(kind, ()), _LAST_APPLIED)
-    group = group_of(str(normalized.get("apiVersion", "")))
+    group = group_of(obj)
     for ignored in IGNORED_METADATA:
         if ignored.api_group in {None, group} and ignored.kind in {
             None,

@@ -11,6 +11,8 @@ from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
 
+from pytest_k8sha.core.kubernetes.objects import is_kubernetes_group
+
 FILE = Path(__file__).with_suffix(".json")
 
 
@@ -28,8 +30,7 @@ def class_of(api_version: str, kind: str) -> str:
     """The name of the client's class for a kind; empty where it has none, such as for a custom resource."""
     group, _, version = api_version.rpartition("/")
     name = f"{version.capitalize()}{kind}"
-    builtin = "." not in group or group.endswith(".k8s.io")
-    if builtin and name.isalnum() and fields(name):
+    if is_kubernetes_group(group) and name.isalnum() and fields(name):
         return name
     return ""
 

@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import nullcontext
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.core.errors import ApiError
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import ApiError, TransportError
+from pytest_k8sha.core.kubernetes.objects import labels_of
 from pytest_k8sha.core.model import LABEL_RUN, ObjectRef
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.discovery import Kind, Requests
-    from pytest_k8sha.clusters.kube.watch import Event
     from pytest_k8sha.core.kubernetes.objects import Object
 
 __tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
@@ -21,7 +24,18 @@ FIELD_MANAGER = "pytest-k8sha"
 PAGE = 500
 SMALL_PAGE = 200
 """For callers that reduce each page to save memory: a parsed pod takes about 40 kB."""
+SILENCE = 10.0
+"""Seconds without data after which a watch is considered half-open. Bookmarks arrive at most once a minute, so silence
+only causes a reconnect from the last resourceVersion, never an error."""
 _STRICT = {"fieldValidation": "Strict", "fieldManager": FIELD_MANAGER}
+
+
+@dataclass(frozen=True)
+class Event:
+    """``type`` is ADDED, MODIFIED, DELETED or RELISTED (``object`` is then a list of all there is)."""
+
+    type: str
+    object: Any
 
 
 def storage_key(item: Object) -> str:
@@ -112,19 +126,14 @@ class Resource:
         full: Object = {"apiVersion": self.kind.api_version, "kind": self.kind.kind, **body}
         existing = self.find(ref.name, where)
         run = self.client.guard.run
-        if existing is None or (existing["metadata"].get("labels") or {}).get(LABEL_RUN) == run.id:
+        if existing is None or labels_of(existing).get(LABEL_RUN) == run.id:
             full = self.client.guard.stamp(full)
 
         path = self.kind.path(where, ref.name)
         answer = self.client.request(
             "PATCH", path, query=query, body=full, content_type="application/apply-patch+yaml"
         )
-        if (
-            existing is None
-            and not dry_run
-            and self.kind.plural == "namespaces"
-            and not self.kind.group
-        ):
+        if existing is None and not dry_run and self.kind.qualified == "namespaces":
             self.client.guard.namespaces.add(ref.name)
         return self._typed(answer)
 
@@ -195,11 +204,54 @@ class Resource:
         labels: str | None = None,
         fields: str | None = None,
         timeout: float = 30.0,
+        version: str | None = None,
     ) -> Iterator[Event]:
-        """Events from now on, for ``timeout`` seconds (see `pytest_k8sha.clusters.kube.watch`)."""
-        from pytest_k8sha.clusters.kube.watch import watch
+        """Yields one RELISTED event first (unless ``version`` is given), then each change, for ``timeout`` seconds.
 
-        return watch(self, namespace, labels=labels, fields=fields, timeout=timeout)
+        A server that closes the stream, a half-open connection and an expired version (410) are answered by a new
+        connection or a new list. Raises `ApiError` for a refusal (401, 403, 404).
+        """
+        deadline = clock.Deadline(timeout)
+        path = self.kind.path(namespace)
+        selectors = {"labelSelector": labels, "fieldSelector": fields}
+
+        while not deadline.passed:
+            if version is None:
+                answer = self.client.request("GET", path, query=selectors)
+                version = answer["metadata"]["resourceVersion"]
+                yield Event("RELISTED", answer.get("items") or [])
+
+            try:
+                for event in self._events(path, selectors | {"resourceVersion": version}, deadline):
+                    version = event.object["metadata"]["resourceVersion"]
+                    if event.type != "BOOKMARK":
+                        yield event
+                    if deadline.passed:
+                        return
+            except ApiError as error:
+                if error.status == 410:
+                    version = None
+                elif not error.retryable or error.status == 404:
+                    raise
+                else:
+                    clock.pause(min(0.2, deadline.left))
+            except TransportError as error:
+                if error.kind not in {"timeout", "truncated"}:
+                    clock.pause(min(0.2, deadline.left))
+
+    def _events(self, path: str, query: Object, deadline: clock.Deadline) -> Iterator[Event]:
+        """Yields the events of one connection. Raises `ApiError` for one of the type ERROR."""
+        query = {**query, "watch": "true", "allowWatchBookmarks": "true"}
+        query["timeoutSeconds"] = max(1, int(deadline.left))
+        silence = min(SILENCE, max(0.1, deadline.left))
+
+        for event in map(json.loads, self.client.stream(path, query=query, timeout=silence)):
+            item = event["object"]
+            if event["type"] == "ERROR":
+                reason, message = item.get("reason", ""), item.get("message", "")
+                code = item.get("code", 500)
+                raise ApiError(code, method="WATCH", path=path, reason=reason, message=message)
+            yield Event(event["type"], item)
 
     def _typed(self, item: Any) -> Object:
         if not isinstance(item, dict):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, runtime_checkable
@@ -89,6 +89,12 @@ class Request:
     journal: Journal
     progress: Progress
     owner: ProcessId | None
+
+
+def log_tails(logs: Iterable[Path]) -> dict[Path, str]:
+    """Returns the end of each log that is not empty, for `StartFailed`."""
+    tails = {path: path.read_bytes()[-2000:].decode("utf-8", "replace").strip() for path in logs}
+    return {path: text for path, text in tails.items() if text}
 
 
 @dataclass(frozen=True)

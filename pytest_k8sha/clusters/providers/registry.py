@@ -54,12 +54,5 @@ class Registry:
 
     @property
     def names(self) -> list[str]:
-        return sorted(
-            {
-                "context",
-                "local",
-                "twin",
-                *self._providers,
-                *(provider.name for provider in PROVIDERS),
-            }
-        )
+        of_systems = [provider.name for provider in PROVIDERS]
+        return sorted({"context", "local", "twin", *self._providers, *of_systems})

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import simulated_nodes
 from pytest_k8sha.clusters.verbs.applied import AppliedObjects
@@ -16,6 +16,7 @@ from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.model import Impact
 
 if TYPE_CHECKING:
+    from pytest_k8sha.clusters.capabilities import Capabilities
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.clusters.kube.resources import Resource
     from pytest_k8sha.clusters.verbs.node_images import NodeImages
@@ -32,12 +33,6 @@ def no_test_error() -> UsageError:
     return UsageError(
         "no test is running", remedy="take the cluster from the fixture `cluster` or `fleet`"
     )
-
-
-class _Capabilities(Protocol):
-    counts: dict[str, int]
-
-    def missing(self, requires: Iterable[str]) -> list[str]: ...
 
 
 class VerbsBase:
@@ -67,7 +62,7 @@ class VerbsBase:
         def node_images(self) -> NodeImages: ...
 
         @property
-        def capabilities(self) -> _Capabilities: ...
+        def capabilities(self) -> Capabilities: ...
 
         def await_kinds(self, definitions: Iterable[Object]) -> None: ...
 

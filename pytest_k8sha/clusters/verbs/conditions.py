@@ -88,9 +88,9 @@ def parse(text: WaitCondition) -> Goal:
 
     phrase = text.strip()
     if phrase in {"", "ready"}:
-        return Goal("is ready", _judge_readiness, ready=True)
+        return Goal("is ready", _if_present(readiness), ready=True)
     if phrase == "create":
-        return Goal("exists", _judge_existence, starting=False)
+        return Goal("exists", _if_present(lambda _: (True, "it exists")), starting=False)
     if phrase == "delete":
         return Goal("is gone", _judge_deletion, starting=False)
 
@@ -118,10 +118,8 @@ def matching(
         remedy = 'give the fields to wait for, or the condition "create"'
         raise UsageError("an empty dictionary matches every object", remedy=remedy)
 
-    def judge(obj: Object | None) -> Judgement:
-        if obj is None:
-            return False, ABSENT
-
+    @_if_present
+    def judge(obj: Object) -> Judgement:
         difference = partial_objects.difference(partial, obj, schema)
         if difference:
             return False, difference
@@ -166,16 +164,9 @@ def deletion_of(deleted: Object) -> Goal:
     return Goal("is gone", judge, starting=False)
 
 
-def _judge_readiness(obj: Object | None) -> Judgement:
-    if obj is None:
-        return False, ABSENT
-    return readiness(obj)
-
-
-def _judge_existence(obj: Object | None) -> Judgement:
-    if obj is None:
-        return False, ABSENT
-    return True, "it exists"
+def _if_present(judge: Callable[[Object], Judgement]) -> Callable[[Object | None], Judgement]:
+    """Returns the judge of a goal that an object does not meet while it is missing."""
+    return lambda obj: (False, ABSENT) if obj is None else judge(obj)
 
 
 def _judge_deletion(obj: Object | None) -> Judgement:
@@ -185,10 +176,8 @@ def _judge_deletion(obj: Object | None) -> Judgement:
 
 
 def _judge_by_function(function: Callable[[Object], Any]) -> Callable[[Object | None], Judgement]:
-    def judge(obj: Object | None) -> Judgement:
-        if obj is None:
-            return False, ABSENT
-
+    @_if_present
+    def judge(obj: Object) -> Judgement:
         try:
             value = function(obj)
         except (KeyError, IndexError, TypeError) as error:  # a status that is not written yet
@@ -201,10 +190,8 @@ def _judge_by_function(function: Callable[[Object], Any]) -> Callable[[Object | 
 def _conditional(name: str, status: str) -> Goal:
     """Returns the goal that the status condition ``name`` has this status."""
 
-    def judge(obj: Object | None) -> Judgement:
-        if obj is None:
-            return False, ABSENT
-
+    @_if_present
+    def judge(obj: Object) -> Judgement:
         current = condition(obj, name)
         if not current:
             types = [str(c.get("type")) for c in conditions_of(obj)]
@@ -238,10 +225,8 @@ def _field(path: str, expected: str | None) -> Goal:
     """
     accepted = {expected, expected.strip("'\"")} if expected is not None else set()
 
-    def judge(obj: Object | None) -> Judgement:
-        if obj is None:
-            return False, ABSENT
-
+    @_if_present
+    def judge(obj: Object) -> Judgement:
         values = jsonpath.find(path, obj)
         if not values:
             return False, f"{path} is not set"

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.watch import watch
 from pytest_k8sha.core.errors import ApiError, Inconclusive, KindNotServed
 
 if TYPE_CHECKING:
@@ -47,8 +46,7 @@ def _has_past_event(target: ObjectName) -> bool:
         return False
 
     try:
-        events = watch(
-            target.resource,
+        events = target.resource.watch(
             target.namespace,
             fields=f"metadata.name={target.name}",
             timeout=_REPLAY_TIMEOUT,

@@ -6,7 +6,7 @@ import json
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any
 
 from filelock import FileLock
 
@@ -17,6 +17,7 @@ from pytest_k8sha.core.model import Impact
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.base import ClusterState, Progress
+    from pytest_k8sha.clusters.providers.kind.images import Images
 
 __tracebackhide__ = True  # pytest shows the line of the test, and not what it called here
 
@@ -24,20 +25,6 @@ RECORD = "images.json"
 """The file, next to a cluster's state, that records which build of each image was loaded onto its nodes."""
 BUILD = 1200.0
 """The build timeout in seconds."""
-
-
-class _Engine(Protocol):
-    name: str
-
-    def image(self, name: str) -> dict[str, Any]: ...
-    def build(self, image: str, folder: Path, *, timeout: float) -> None: ...
-
-
-class _Images(Protocol):
-    @property
-    def engine(self) -> _Engine: ...
-    def load(self, image: str) -> None: ...
-    def may_differ(self, image: str) -> bool: ...
 
 
 class NodeImages:
@@ -55,7 +42,7 @@ class NodeImages:
         self.progress: Progress = lambda _: None
         """Gets a line before each image is built or copied."""
 
-    def _images(self) -> _Images | None:
+    def _images(self) -> Images | None:
         images = getattr(self._provider, "images", None)
         return images(self._state) if images else None
 
@@ -107,7 +94,7 @@ class NodeImages:
             # The nodes may be able to pull it; if not, a wait reports this.
             self.problems[image] = str(error)
 
-    def _is_outdated(self, images: _Images, image: str) -> bool:
+    def _is_outdated(self, images: Images, image: str) -> bool:
         """Whether the local container engine has a build of the image that the nodes may lack."""
         details = images.engine.image(image)
         if not details:
@@ -124,7 +111,7 @@ class NodeImages:
         self._unchanged[image] = build
         return False
 
-    def _copy(self, images: _Images, image: str, *, number: int, total: int) -> None:
+    def _copy(self, images: Images, image: str, *, number: int, total: int) -> None:
         """Copies the image unless any process has already copied this build."""
         build = str(images.engine.image(image).get("Id", ""))
         with FileLock(self._record.with_suffix(".lock"), timeout=BUILD):

@@ -36,7 +36,7 @@ from pytest_k8sha.core.assertions import caller
 from pytest_k8sha.core.assertions.blocks import must_enter
 from pytest_k8sha.core.errors import ClusterLost, UsageError
 from pytest_k8sha.core.kubernetes.events import last_seen
-from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.core.kubernetes.objects import name_of, namespace_of, value_at
 from pytest_k8sha.core.model import Impact
 
 if TYPE_CHECKING:
@@ -169,16 +169,10 @@ class Verbs(WaitVerb):
         self.require_real_pods("execute")
         argv = _command_arguments(command)
         pod = self._running_pod(self._target(reference, namespace))
-        meta = pod["metadata"]
-        with PodRead(self.guard, meta["namespace"]):
+        name, place = name_of(pod), namespace_of(pod)
+        with PodRead(self.guard, place):
             return execute(
-                self.client,
-                meta["name"],
-                meta["namespace"],
-                argv,
-                container=container,
-                stdin=stdin,
-                timeout=timeout,
+                self.client, name, place, argv, container=container, stdin=stdin, timeout=timeout
             )
 
     def logs(
@@ -374,9 +368,7 @@ class Verbs(WaitVerb):
             pod, number = endpoint(self.client, target.get(), port)
             simulated_nodes.require_real_node(self.client, pod)
             self.note_forward(pod)
-            return Forward(
-                self.client, pod["metadata"]["name"], pod["metadata"]["namespace"], number, lanes=1
-            )
+            return Forward(self.client, name_of(pod), namespace_of(pod), number, lanes=1)
 
         return connect
 

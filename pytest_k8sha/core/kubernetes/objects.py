@@ -11,7 +11,17 @@ Object = dict[str, Any]
 
 def group_of(obj: Mapping[str, Any]) -> str:
     """Returns the API group of an object or of an owner reference."""
-    return str(obj.get("apiVersion", "")).rpartition("/")[0]
+    return group_in(str(obj.get("apiVersion", "")))
+
+
+def group_in(api_version: str) -> str:
+    """Returns the API group of an ``apiVersion``; empty for the core group."""
+    return api_version.rpartition("/")[0]
+
+
+def is_kubernetes_group(group: str) -> bool:
+    """Whether an API group belongs to the Kubernetes project. Other groups have their own domain."""
+    return "." not in group or group.endswith(".k8s.io")
 
 
 def name_of(obj: Mapping[str, Any]) -> str:

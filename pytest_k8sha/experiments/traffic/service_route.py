@@ -8,12 +8,12 @@ from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.normalize import built_in, group_of
+from pytest_k8sha.clusters.kube.normalize import built_in
 from pytest_k8sha.clusters.verbs.pods import pods_of
 from pytest_k8sha.clusters.verbs.port_forward import HOST, PortForward
 from pytest_k8sha.clusters.verbs.timeouts import READY_TIMEOUT
 from pytest_k8sha.core.errors import ClusterLost, Inconclusive, K8shaError, UsageError, WaitFailed
-from pytest_k8sha.core.kubernetes.objects import is_being_deleted
+from pytest_k8sha.core.kubernetes.objects import group_of, is_being_deleted
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.kubernetes.ports import protocol_of
 from pytest_k8sha.core.kubernetes.selectors import covers
@@ -70,7 +70,7 @@ class ServiceRoute:
     def _validate(self) -> None:
         """Raises `UsageError` for an object that this route cannot lead to."""
         if built_in(self.service) != "Service":
-            group = "" if built_in(self.service) else f".{group_of(self.service['apiVersion'])}"
+            group = "" if built_in(self.service) else f".{group_of(self.service)}"
             problem = "the target of traffic must be a Service or a URL"
             remedy = "name the Service in front of it: service/NAME"
             raise UsageError(

@@ -11,7 +11,7 @@ from fnmatch import fnmatchcase
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from pytest_k8sha.core.kubernetes.objects import annotations_of, value_at
+from pytest_k8sha.core.kubernetes.objects import annotations_of, is_kubernetes_group, value_at
 from pytest_k8sha.lint.engine.finding import FieldPath
 from pytest_k8sha.lint.relations.paths import Field, find
 from pytest_k8sha.lint.relations.schema import Kind, Reference, kinds_in
@@ -353,7 +353,7 @@ def _allows_change(rule: Mapping[str, list[str]], name: str) -> bool:
 
 
 def _is_of_add_on(manifest: Manifest) -> bool:
-    return "." in manifest.group and not manifest.group.endswith(".k8s.io")
+    return not is_kubernetes_group(manifest.group)
 
 
 def _is_unused_volume(link: Link) -> bool:

@@ -12,7 +12,7 @@ from pytest_k8sha.clusters.providers.twin.placeholders import PLACEHOLDER
 from pytest_k8sha.clusters.providers.twin.snapshot import remedy_for
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, K8shaError, NotEvaluated
-from pytest_k8sha.core.kubernetes.objects import name_of, with_default_spec
+from pytest_k8sha.core.kubernetes.objects import is_kubernetes_group, name_of, with_default_spec
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 
 if TYPE_CHECKING:
@@ -61,7 +61,7 @@ class ClusterObjects:
 
         self.require_copied(served.qualified)
         items = self.cluster.snapshot.list(served.api_version, kind)
-        if "." not in group or group.endswith(".k8s.io"):
+        if is_kubernetes_group(group):
             return items
 
         key = (with_default_spec, group, kind)

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.normalize import NEVER
-from pytest_k8sha.core.kubernetes.objects import group_of
+from pytest_k8sha.core.kubernetes.objects import group_of, is_kubernetes_group
 from pytest_k8sha.core.text import listed
 
 if TYPE_CHECKING:
@@ -68,5 +68,5 @@ def other_kinds(
 def _rank(kind: Kind) -> tuple[int, bool, bool, str]:
     """Custom resources come early: they stand for the workloads that their operators own, which are ignored."""
     position = _FIRST.index(kind.kind) if kind.kind in _FIRST else len(_FIRST)
-    is_built_in = "." not in kind.group or kind.group.endswith(".k8s.io")
+    is_built_in = is_kubernetes_group(kind.group)
     return position, is_built_in, not kind.namespaced, kind.qualified

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import normalize
 from pytest_k8sha.core.kubernetes.object_keys import Key
+from pytest_k8sha.core.kubernetes.objects import group_of
 from pytest_k8sha.extension import annotations_of
 
 if TYPE_CHECKING:
@@ -63,7 +64,7 @@ def control_namespaces(judge: Judge, stored: Stored, plan: VeleroPlan) -> bool:
 def unrestored_reason(obj: Mapping[str, Any]) -> str:
     """Returns why Velero does not restore an object of an archive, or an empty string if it does."""
     status = obj.get("status") or {}
-    group = normalize.group_of(str(obj.get("apiVersion")))
+    group = group_of(obj)
     kind = normalize.built_in(obj)
     if obj["kind"] in OWN and group == "velero.io":
         return "Velero recreates it from the object store"

@@ -7,7 +7,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.kube.watch import watch
 from pytest_k8sha.core import clock
 from pytest_k8sha.extension import (
     Impact,
@@ -113,9 +112,8 @@ def _await_completion(
     name = created["metadata"]["name"]
     namespace = created["metadata"]["namespace"]
     version = created["metadata"]["resourceVersion"]
-    for event in watch(
-        restores, namespace, fields=f"metadata.name={name}", timeout=timeout, version=version
-    ):
+    fields = f"metadata.name={name}"
+    for event in restores.watch(namespace, fields=fields, timeout=timeout, version=version):
         # If the watch had to list again, the event holds a list of objects.
         objects = event.object if event.type == "RELISTED" else [event.object]
         for restore in objects:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.objects import is_kubernetes_group
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.results.fixes import fix_text
 from pytest_k8sha.results.model import RehearsedPatch
@@ -89,7 +90,7 @@ def _risk_of_kind(change: Change) -> str:
     if change.kind == "CronJob":
         return "a copy runs no containers, so it cannot show what the Job does"
 
-    is_custom = "." in group and not group.endswith(".k8s.io")
+    is_custom = not is_kubernetes_group(group)
     if is_custom:
         return f"a copy runs no operator, so it cannot show what the change to the {change.kind} causes"
     return ""

@@ -11,8 +11,8 @@ import pytest
 
 from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.clusters.kube.discovery import Discovery
+from pytest_k8sha.clusters.kube.resources import SILENCE
 from pytest_k8sha.clusters.kube.streaming.execute import execute
-from pytest_k8sha.clusters.kube.watch import SILENCE, watch
 from pytest_k8sha.clusters.providers.local.links import LinkDirection
 from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.core.clock import Deadline, epoch
@@ -185,7 +185,7 @@ class TestWatch:
             assert next(events).type == "DELETED"
 
     def test_continues_from_an_old_resource_version(self, config_maps, namespace):
-        events = watch(config_maps, namespace, timeout=60, version="1")
+        events = config_maps.watch(namespace, timeout=60, version="1")
 
         # The API server either answers 410 Gone, which causes a new list, or still has the events.
         assert next(events).type in {"RELISTED", "ADDED"}
@@ -201,7 +201,7 @@ class TestWatch:
     def test_misses_no_change_on_a_half_open_connection(
         self, east, config_maps, namespace, monkeypatch
     ):
-        monkeypatch.setattr("pytest_k8sha.clusters.kube.watch.SILENCE", 2.0)
+        monkeypatch.setattr("pytest_k8sha.clusters.kube.resources.SILENCE", 2.0)
         name = nonce("half-open")
         port = free_port()
         api_port = urlsplit(east.client.server).port

@@ -12,13 +12,14 @@ import pytest
 
 from pytest_k8sha.api.fleet import Fleet
 from pytest_k8sha.clusters.cleanup import undo
-from pytest_k8sha.clusters.cleanup.recover import pending, recover
+from pytest_k8sha.clusters.cleanup.recover import recover
 from pytest_k8sha.clusters.cleanup.undo import OutOfClusterUndo, Undo
 from pytest_k8sha.clusters.cleanup.undo_names import ACTION
 from pytest_k8sha.clusters.fleet_entry import FleetEntry
 from pytest_k8sha.clusters.providers.base import ClusterState
 from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.clusters.run import RunFolder
+from pytest_k8sha.clusters.runs import pending
 from pytest_k8sha.core.model import Run
 from pytest_k8sha.core.runtime.processes import ProcessId
 from pytest_k8sha.core.safety.journal import Journal

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.checks.tenancy.fixes import pod_specs
 from pytest_k8sha.core.errors import K8shaError
-from pytest_k8sha.core.kubernetes.objects import group_of, name_of
+from pytest_k8sha.core.kubernetes.objects import group_of, is_kubernetes_group, name_of
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.models.rbac.access_types import Pair, Rule
 from pytest_k8sha.models.rbac.rbac_rules import RbacRules
@@ -225,7 +225,7 @@ def _may_update(rules: list[Rule], kind: Kind) -> bool:
 
 def _is_custom(group: str) -> bool:
     """Whether an API group is not one of Kubernetes itself. Gateway API is installed with a controller."""
-    is_built_in = "." not in group or group.endswith(".k8s.io")
+    is_built_in = is_kubernetes_group(group)
     return not is_built_in or group == "gateway.networking.k8s.io"
 
 

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube.normalize import built_in
 from pytest_k8sha.core.errors import RequestError
-from pytest_k8sha.core.kubernetes.objects import is_being_deleted, labels_of
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted, is_kubernetes_group, labels_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
@@ -87,7 +87,7 @@ def _belongs_to(
         return True
 
     # An operator may keep custom resources about the tenant in a namespace of its own.
-    is_custom = "." in kind.group and not kind.group.endswith(".k8s.io")
+    is_custom = not is_kubernetes_group(kind.group)
     return is_custom and tenant.name in meta["name"]
 
 

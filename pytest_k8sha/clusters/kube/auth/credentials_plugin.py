@@ -23,9 +23,7 @@ from pytest_k8sha.core.runtime import processes
 TIMEOUT = 120.0
 """Seconds for a plugin, which may wait for the user to log in."""
 
-GROUP = "client.authentication.k8s.io"
-VERSIONS = (f"{GROUP}/v1", f"{GROUP}/v1beta1")
-CLUSTER_EXTENSION = f"{GROUP}/exec"
+CLUSTER_EXTENSION = "client.authentication.k8s.io/exec"
 
 
 @api_only.exempt()  # without the login, there is no API

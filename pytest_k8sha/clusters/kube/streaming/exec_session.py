@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.kube.streaming.execute import ERROR_CHANNEL, connect, exit_code
+from pytest_k8sha.clusters.kube.streaming.execute import connect, exit_code, receive
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import RequestError, TransportError
 
@@ -53,7 +53,7 @@ class ExecSession:
         Raises `CommandEnded` if the command exits first, and `TransportError` after ``timeout`` seconds or if the
         connection breaks. A late response precedes that of the next request, so ``until`` must distinguish them.
         """
-        from websocket import WebSocketException, WebSocketTimeoutException
+        from websocket import WebSocketException
 
         deadline = clock.Deadline(timeout)
         ended = False
@@ -79,17 +79,7 @@ class ExecSession:
 
                 # One more iteration reads the buffered data (see `execute`).
                 ended = not self._socket.is_open()
-                try:
-                    self._socket.update(timeout=deadline.left)
-                except WebSocketTimeoutException:
-                    continue  # an incomplete frame; the deadline handles it
-
-                for channel, kept in (
-                    (ERROR_CHANNEL, self._status),
-                    (1, self._stdout),
-                    (2, self._stderr),
-                ):
-                    kept += self._socket.take(channel)
+                receive(self._socket, deadline.left, self._stdout, self._stderr, self._status)
         except (WebSocketException, OSError) as error:
             raise TransportError(
                 "reset", method="EXEC", path=self._path, cause=str(error)

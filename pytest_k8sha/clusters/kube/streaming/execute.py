@@ -149,7 +149,7 @@ def _listen(
 ) -> tuple[bytes, bytes, bytes]:
     """Reads both outputs and the status, which the server sends last. It need not close the connection then: some leave
     that to the client when the command could not be started."""
-    from websocket import WebSocketException, WebSocketTimeoutException
+    from websocket import WebSocketException
 
     out = bytearray()
     err = bytearray()
@@ -159,11 +159,7 @@ def _listen(
         # One more iteration reads the data that arrived as the connection closed.
         ended = not socket.is_open()
         try:
-            socket.update(timeout=min(1.0, deadline.left))
-            for channel, kept in ((ERROR_CHANNEL, status), (1, out), (2, err)):
-                kept += socket.take(channel)
-        except WebSocketTimeoutException:
-            pass  # an incomplete frame; the deadline below handles it
+            receive(socket, min(1.0, deadline.left), out, err, status)
         except (WebSocketException, OSError) as error:
             raise TransportError("reset", method="EXEC", path=path, cause=str(error)) from error
 
@@ -172,6 +168,16 @@ def _listen(
             raise TransportError("timeout", method="EXEC", path=path, cause=cause)
 
     return bytes(out), bytes(err), bytes(status)
+
+
+def receive(socket: Any, timeout: float, out: bytearray, err: bytearray, status: bytearray) -> None:
+    """Appends what arrives within ``timeout`` seconds to the buffer of each channel."""
+    from websocket import WebSocketTimeoutException
+
+    with suppress(WebSocketTimeoutException):  # an incomplete frame, left to the caller's deadline
+        socket.update(timeout=timeout)
+        for channel, kept in ((ERROR_CHANNEL, status), (1, out), (2, err)):
+            kept.extend(socket.take(channel))
 
 
 def exit_code(raw: bytes, path: str) -> int:

@@ -13,7 +13,6 @@ from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from functools import cache
 from hashlib import sha256
-from math import inf
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 from urllib.parse import unquote, urlsplit
@@ -42,15 +41,6 @@ POOL = 32
 """Connections kept per thread and cluster."""
 
 _LOADING = threading.Lock()
-_TLS_SETTINGS = (
-    "ssl_ca_cert",
-    "ca_cert_data",
-    "cert_file",
-    "key_file",
-    "tls_server_name",
-    "assert_hostname",
-)
-"""As the package ``kubernetes`` names them."""
 _IN_URLLIB3 = {"ssl_ca_cert": "ca_certs", "tls_server_name": "server_hostname"}
 
 _WITHHELD_REMEDY = (
@@ -60,8 +50,8 @@ _WITHHELD_REMEDY = (
 
 @dataclass(frozen=True)
 class Connection:
-    """A server and the credentials for it. ``tls`` has keys of `_TLS_SETTINGS`, and ``certificate`` is the content of
-    its ``cert_file``. Without a ``proxy``, the environment may name one."""
+    """A server and the credentials for it. ``certificate`` is the content of the ``cert_file`` in ``tls``, whose keys
+    are those of the package ``kubernetes``. Without a ``proxy``, the environment may name one."""
 
     host: str
     verify: bool
@@ -72,31 +62,6 @@ class Connection:
     compression: bool = True
     login_remedy: str = LOGIN_REMEDY
     """What to do if the server answers with 401."""
-
-    @classmethod
-    def of(cls, client: ApiClient) -> Connection:
-        """Returns the connection of an ``ApiClient``, which may be a user's own."""
-        settings = client.configuration
-        pools = client.rest_client.pool_manager
-
-        def fetch() -> Credential:
-            values = (
-                setting.get("value")
-                for setting in dict[str, Any](settings.auth_settings()).values()
-            )
-            return Credential(next(filter(None, values), ""), expires=-inf)
-
-        proxy = "" if type(pools) is urllib3.PoolManager else settings.proxy
-        attributes: dict[str, Any] = {
-            "proxy": proxy,
-            "source": CredentialSource(fetch),
-            "certificate": "",
-        }
-        attributes = {name: getattr(client, name, default) for name, default in attributes.items()}
-        tls = {name: getattr(settings, name, None) for name in _TLS_SETTINGS}
-        connection = cls(str(settings.host), settings.verify_ssl, tls, **attributes)
-        vars(connection).update(api_client=client, pools=pools)
-        return connection
 
     def at(self, url: str, server_name: str) -> Connection:
         """Returns the same credentials for another server. Raises `EnvironmentFailure` if only this one has TLS."""
@@ -178,7 +143,6 @@ class Connection:
             client = ApiClient(configuration=settings)
 
         self.set_up_tls(client.rest_client.pool_manager)
-        vars(client).update(source=self.source, certificate=self.certificate, proxy=self.proxy)
         return client
 
     def set_up_tls(self, pools: urllib3.PoolManager) -> None:
@@ -213,7 +177,7 @@ class Connection:
 
 @dataclass(frozen=True)
 class Connector:
-    """Creates a `Connection`, or an ``ApiClient`` on each call. One per thread is enough.
+    """Creates a `Connection` on each call. One per thread is enough.
 
     Certificates and keys are put into files below ``private`` (0700). ``impersonation`` has the headers of a user who
     acts as another user.
@@ -227,10 +191,7 @@ class Connector:
     anonymous: bool = True
     """Whether a user without credentials is intentionally anonymous."""
 
-    def __call__(self) -> ApiClient:
-        return self.connection().api_client
-
-    def connection(self) -> Connection:
+    def __call__(self) -> Connection:
         """Raises `EnvironmentFailure` when the credentials cannot be used, such as a plugin that fails."""
         problems = kubeconfig_rules.problems(
             self.context, self.cluster, self.user, anonymous=self.anonymous
@@ -296,29 +257,20 @@ def _validate(cert_file: str, key_file: str) -> None:
     ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_cert_chain(cert_file, key_file)
 
 
-class SharedConnector[T]:
-    """Shares one `Connection` or ``ApiClient`` among threads until its certificate expires. For requests with their own
-    socket."""
+class SharedConnector:
+    """Shares one `Connection` among threads until its certificate expires. For requests with their own socket."""
 
-    def __init__(self, make: Callable[[], T]) -> None:
+    def __init__(self, make: Callable[[], Connection]) -> None:
         self._make = make
         self._lock = threading.Lock()
-        self._client: T | None = None
+        self._connection: Connection | None = None
 
-    def __call__(self) -> T:
+    def __call__(self) -> Connection:
         with self._lock:
-            client = self._client
-            if (
-                client is None
-                or vars(client)["source"].credential().certificate != vars(client)["certificate"]
-            ):
-                client = self._client = self._make()
-            return client
-
-
-def redirected(client: ApiClient, url: str, server_name: str) -> ApiClient:
-    """Returns a client with the same credentials for another server."""
-    return Connection.of(client).at(url, server_name).api_client
+            current = self._connection
+            if current is None or current.source.credential().certificate != current.certificate:
+                current = self._connection = self._make()
+            return current
 
 
 def private_file(private: Path, content: bytes) -> str:

@@ -31,7 +31,6 @@ class Certificate:
     subject: str
     begins: datetime
     ends: datetime
-    serial: int
     names: tuple[str, ...] = ()
 
     @classmethod
@@ -54,9 +53,7 @@ class Certificate:
 
         begins = certificate.not_valid_before_utc
         ends = certificate.not_valid_after_utc
-        return cls(
-            certificate.subject.rfc4514_string(), begins, ends, certificate.serial_number, hosts
-        )
+        return cls(certificate.subject.rfc4514_string(), begins, ends, hosts)
 
     def is_for(self, host: str) -> bool:
         """Whether the certificate is valid for a host, by its subject alternative names only (RFC 9525, section 6.3: a

@@ -92,7 +92,7 @@ class Engine:
             return "no such command on PATH"
 
         try:
-            self.run("version", timeout=_QUERY_TIMEOUT)
+            self._query("version")
         except K8shaError as error:
             return str(error).splitlines()[-1]
         return ""
@@ -102,7 +102,7 @@ class Engine:
         if self.name != "docker":
             return False
 
-        version = self.run("-v", timeout=_QUERY_TIMEOUT, check=False).stdout
+        version = self._query("-v", check=False)
         return not version.startswith("Docker version")
 
     @property
@@ -119,11 +119,20 @@ class Engine:
     ) -> processes.Completed:
         return processes.run([self.name, *arguments], timeout=timeout, stdin=stdin, check=check)
 
+    def _query(self, *arguments: str, check: bool = True) -> str:
+        """Returns the output of a command that changes nothing."""
+        return self.run(*arguments, timeout=_QUERY_TIMEOUT, check=check).stdout
+
+    def _inspect(self, *containers: str) -> list[dict[str, Any]]:
+        return list(json.loads(self._query("container", "inspect", *containers)))
+
+    def _list(self, label: str, form: str) -> list[str]:
+        """Formats each container with this label, those that are stopped included."""
+        return self._query("ps", "-a", "--filter", f"label={label}", "--format", form).split()
+
     @cached_property
     def info(self) -> dict[str, Any]:
-        answer: dict[str, Any] = json.loads(
-            self.run("info", "--format", "{{json .}}", timeout=_QUERY_TIMEOUT).stdout
-        )
+        answer: dict[str, Any] = json.loads(self._query("info", "--format", "{{json .}}"))
         return answer
 
     def nodes(self, cluster: str) -> list[NodeContainer]:
@@ -139,9 +148,7 @@ class Engine:
             return []
 
         containers = []
-        for item in json.loads(
-            self.run("container", "inspect", *names, timeout=_QUERY_TIMEOUT).stdout
-        ):
+        for item in self._inspect(*names):
             labels = item["Config"].get("Labels") or {}
             state = str(item["State"].get("Status", "")).lower()
             containers.append(
@@ -153,20 +160,11 @@ class Engine:
     def clusters(self) -> set[str]:
         """The names of the kind clusters that have a container here."""
         form = '{{index .Labels "%s"}}' if self.name == "podman" else '{{.Label "%s"}}'
-        arguments = (
-            "ps",
-            "-a",
-            "--filter",
-            f"label={CLUSTER_LABEL}",
-            "--format",
-            form % CLUSTER_LABEL,
-        )
-        return set(self.run(*arguments, timeout=_QUERY_TIMEOUT).stdout.split())
+        return set(self._list(CLUSTER_LABEL, form % CLUSTER_LABEL))
 
     def ports(self, node: str) -> dict[str, Any]:
         """The addresses of a node container in its networks, and where each of its ports is published."""
-        inspected = self.run("container", "inspect", node, timeout=_QUERY_TIMEOUT)
-        item = json.loads(inspected.stdout)[0]["NetworkSettings"]
+        item = self._inspect(node)[0]["NetworkSettings"]
         networks = (item.get("Networks") or {}).values()
         addresses = [
             network.get(key) for network in networks for key in ("IPAddress", "GlobalIPv6Address")
@@ -219,44 +217,21 @@ class Engine:
                 problem, remedy=commands.command("{} rm -f -v {}", self.name, remaining)
             )
 
-        volumes = self.run(
-            "volume",
-            "ls",
-            "-q",
-            "--filter",
-            f"label={CLUSTER_LABEL}={cluster}",
-            timeout=_QUERY_TIMEOUT,
-        )
-        if volumes.stdout.split():
-            self.run("volume", "rm", *volumes.stdout.split(), check=False)
+        volumes = self._query("volume", "ls", "-q", "--filter", f"label={CLUSTER_LABEL}={cluster}")
+        if volumes.split():
+            self.run("volume", "rm", *volumes.split(), check=False)
         return list(dict.fromkeys(removed))
 
     def thaw(self, names: Sequence[str]) -> None:
         """Thaws the processes that a killed runtime left frozen in these containers, so that they can exit."""
-        inspected = self.run(
-            "container",
-            "inspect",
-            "--format",
-            "{{.Id}}",
-            *names,
-            timeout=_QUERY_TIMEOUT,
-            check=False,
-        )
-        for container in inspected.stdout.split():
+        ids = self._query("container", "inspect", "--format", "{{.Id}}", *names, check=False)
+        for container in ids.split():
             if _ID.fullmatch(container):
                 frozen_cgroups.thaw(container)
 
     def names(self, cluster: str) -> list[str]:
         """The names of a cluster's containers, those that are stopped included."""
-        arguments = (
-            "ps",
-            "-a",
-            "--filter",
-            f"label={CLUSTER_LABEL}={cluster}",
-            "--format",
-            "{{.Names}}",
-        )
-        return self.run(*arguments, timeout=_QUERY_TIMEOUT).stdout.split()
+        return self._list(f"{CLUSTER_LABEL}={cluster}", "{{.Names}}")
 
     def has_image(self, image: str) -> bool:
         return bool(self.image(image))
@@ -272,8 +247,7 @@ class Engine:
 
     def created(self, container: str) -> str:
         """When a container was made, as a date."""
-        answer = self.run("container", "inspect", container, timeout=_QUERY_TIMEOUT)
-        return str(json.loads(answer.stdout)[0]["Created"])
+        return str(self._inspect(container)[0]["Created"])
 
     def build(self, image: str, folder: Path, *, timeout: float) -> None:
         """Builds the image from the Dockerfile of a folder. Raises `ProgramFailed` with the tail of the output."""

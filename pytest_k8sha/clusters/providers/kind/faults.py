@@ -11,7 +11,7 @@ from pytest_k8sha.clusters.providers.kind.engine import CONTROL_PLANE, Engine, N
 from pytest_k8sha.clusters.providers.kind.node_processes import NodeProcesses
 from pytest_k8sha.clusters.providers.kind.partitions import Partitions
 from pytest_k8sha.core.errors import EnvironmentFailure, NotEvaluated, UsageError, WaitTimeout
-from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.core.wait import await_no_problem, eventually
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.base import Address
@@ -51,12 +51,8 @@ class KindFaults:
     def stop_heartbeat(self, node: str) -> None:
         """Kills the node's container. Raises `UsageError` for an unknown node, and `NotEvaluated` for the only
         control-plane node, since without the API nothing could be observed."""
-        nodes = self._nodes()
-        container = self._node(node, nodes)
-        if (
-            container.role == CONTROL_PLANE
-            and sum(other.role == CONTROL_PLANE for other in nodes) == 1
-        ):
+        container = self._node(node)
+        if container.role == CONTROL_PLANE and len(self._control_planes()) == 1:
             raise NotEvaluated(
                 f"{node} is the only control plane node: without it, the cluster cannot be observed"
             )
@@ -67,7 +63,7 @@ class KindFaults:
 
         def ended() -> bool:
             self._engine.thaw([node])
-            return self._node(node, self._nodes()).state not in _LIVE
+            return self._node(node).state not in _LIVE
 
         # Docker gives up after twelve seconds, and all that runs in a node may take longer to end.
         if done.code:
@@ -77,7 +73,7 @@ class KindFaults:
             )
 
     def resume_heartbeat(self, node: str) -> None:
-        self._up(self._node(node, self._nodes()))
+        self._up(self._node(node))
 
     def freeze_nodes(self) -> None:
         """Pauses every node container until `heal`. Unlike stopped ones, they keep their addresses."""
@@ -90,7 +86,7 @@ class KindFaults:
             self._engine.run("pause", *names)
 
     def stop_kubelet(self, node: str) -> None:
-        self._inside.stop_kubelet(self._node(node, self._nodes()).name)
+        self._inside.stop_kubelet(self._node(node).name)
 
     def start_kubelet(self, node: str) -> None:
         """Starts the kubelet, and first its node if that was stopped."""
@@ -98,25 +94,25 @@ class KindFaults:
         self._inside.start_kubelet(node)
 
     def kill_container(self, node: str, container: str) -> None:
-        self._inside.kill(self._node(node, self._nodes()).name, container)
+        self._inside.kill(self._node(node).name, container)
 
     def freeze_container(self, node: str, container: str) -> None:
-        self._inside.freeze(self._node(node, self._nodes()).name, container)
+        self._inside.freeze(self._node(node).name, container)
 
     def is_frozen(self, node: str, container: str) -> bool:
-        return self._inside.is_frozen(self._node(node, self._nodes()).name, container)
+        return self._inside.is_frozen(self._node(node).name, container)
 
     def thaw_container(self, node: str, container: str) -> None:
-        self._inside.thaw(self._node(node, self._nodes()).name, container)
+        self._inside.thaw(self._node(node).name, container)
 
     def partition(self, node: str, pod: str, addresses: Sequence[Address]) -> None:
-        self._partitions.partition(self._node(node, self._nodes()).name, pod, addresses)
+        self._partitions.partition(self._node(node).name, pod, addresses)
 
     def reaches(self, node: str, pod: str, addresses: Sequence[Address]) -> list[Address]:
-        return self._partitions.reaches(self._node(node, self._nodes()).name, pod, addresses)
+        return self._partitions.reaches(self._node(node).name, pod, addresses)
 
     def rejoin(self, node: str, pod: str) -> None:
-        self._partitions.rejoin(self._node(node, self._nodes()).name, pod)
+        self._partitions.rejoin(self._node(node).name, pod)
 
     def stop(self, component: str, member: int = 0) -> None:
         """Stops a component gracefully by moving its manifest away, and kills it if it does not exit in time."""
@@ -228,9 +224,8 @@ class KindFaults:
             for component in COMPONENTS:
                 self._until_running(node.name, component, _HEAL_TIMEOUT)
             goal = f"the API server on {node.name} is ready"
-            eventually(
-                partial(self._is_ready, node.name), what=goal, timeout=_HEAL_TIMEOUT, interval=0.3
-            )
+            is_ready = partial(self._is_ready, node.name)
+            eventually(is_ready, what=goal, timeout=_HEAL_TIMEOUT, interval=0.3)
 
         for node in self._nodes():
             self._inside.start_kubelet(node.name)
@@ -249,8 +244,8 @@ class KindFaults:
     def _control_planes(self) -> list[NodeContainer]:
         return [node for node in self._nodes() if node.role == CONTROL_PLANE]
 
-    @staticmethod
-    def _node(name: str, nodes: list[NodeContainer]) -> NodeContainer:
+    def _node(self, name: str) -> NodeContainer:
+        nodes = self._nodes()
         for node in nodes:
             if node.name == name:
                 return node
@@ -333,21 +328,15 @@ class KindFaults:
         )
 
     def _until_gone(self, node: str, component: str) -> None:
-        goal = f"{component} on {node} is gone"
-        state = "it is still running"
-        eventually(
-            lambda: not self._runs(node, component),
-            what=goal,
+        await_no_problem(
+            lambda: "it is still running" if self._runs(node, component) else "",
+            goal=f"{component} on {node} is gone",
             timeout=_GRACE,
-            describe=lambda _: state,
         )
 
     def _until_running(self, node: str, component: str, timeout: float) -> None:
-        goal = f"{component} on {node} runs"
-        state = "it is not running"
-        eventually(
-            lambda: self._runs(node, component),
-            what=goal,
+        await_no_problem(
+            lambda: "" if self._runs(node, component) else "it is not running",
+            goal=f"{component} on {node} runs",
             timeout=timeout,
-            describe=lambda _: state,
         )

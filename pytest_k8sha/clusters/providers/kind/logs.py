@@ -7,6 +7,7 @@ import shutil
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.clusters.providers.base import log_tails
 from pytest_k8sha.core import clock
 
 if TYPE_CHECKING:
@@ -14,7 +15,6 @@ if TYPE_CHECKING:
 
 _FRESH = 10.0
 """The minimum seconds between two exports."""
-_TAIL = 2000
 _STARTUP_LOGS = ("control-plane/kubelet", "control-plane/serial", "control-plane/containerd")
 """The logs that best explain a failed start."""
 
@@ -63,12 +63,5 @@ class Logs:
     def tails(self) -> dict[Path, str]:
         """Returns the tails of the logs that best explain a failed start."""
         files = self.files()
-        paths = [
-            files[name]
-            for name in ("kind-create", *_STARTUP_LOGS, "export-problem")
-            if name in files
-        ]
-        texts = {
-            path: path.read_bytes()[-_TAIL:].decode("utf-8", "replace").strip() for path in paths
-        }
-        return {path: text for path, text in texts.items() if text}
+        names = ("kind-create", *_STARTUP_LOGS, "export-problem")
+        return log_tails(files[name] for name in names if name in files)

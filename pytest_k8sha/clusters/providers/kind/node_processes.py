@@ -32,12 +32,10 @@ class NodeProcesses:
 
         def active() -> bool:
             self._engine.execute(node, "systemctl", "start", "--no-block", _UNIT, check=False)
-            return (
-                self._engine.execute(
-                    node, "systemctl", "is-active", "--quiet", _UNIT, check=False
-                ).code
-                == 0
+            state = self._engine.execute(
+                node, "systemctl", "is-active", "--quiet", _UNIT, check=False
             )
+            return state.code == 0
 
         eventually(active, what=f"the kubelet on {node} is active", timeout=_DEADLINE, interval=0.3)
 

@@ -31,16 +31,15 @@ _CONTROLLERS = {
 controllers, and no pod starts before that. Without an apiVersion, the patch applies to each version of kubeadm."""
 
 
-def _dashes(name: str) -> str:
-    return name.replace("_", "-")
-
-
 class KindOptions(BaseModel):
     """Keys of ``--k8sha-cluster NAME=kind[:EXISTING],…``. With ``:EXISTING`` a cluster of that name is used, and only
     ``uid``, ``engine``, ``probe-image`` and ``pull`` count."""
 
     model_config = ConfigDict(
-        extra="forbid", frozen=True, alias_generator=_dashes, populate_by_name=True
+        extra="forbid",
+        frozen=True,
+        alias_generator=lambda name: name.replace("_", "-"),
+        populate_by_name=True,
     )
 
     nodes: int = Field(2, ge=1, le=20, description="nodes, of which the first is the control plane")
@@ -92,12 +91,8 @@ class KindOptions(BaseModel):
 
     @model_validator(mode="after")
     def _one_or_the_other(self) -> KindOptions:
-        conflicting = (
-            self.model_fields_set & {"nodes", "zones", "tainted", "subnet"}
-            if self.config
-            else set()
-        )
-        if conflicting:
+        conflicting = self.model_fields_set & {"nodes", "zones", "tainted", "subnet"}
+        if self.config and conflicting:
             raise ValueError(f"config cannot be combined with {', '.join(sorted(conflicting))}")
         if self.image and self.kubernetes:
             raise ValueError("image and kubernetes both set the version: give one of them")

@@ -41,7 +41,7 @@ from pytest_k8sha.clusters.providers.kind.preflight import (
     require_prerequisites,
     start_remedy,
 )
-from pytest_k8sha.clusters.providers.local.nodes import accepts_pods
+from pytest_k8sha.clusters.providers.local.nodes import Nodes, connect
 from pytest_k8sha.clusters.providers.local.progress import ProgressReporter
 from pytest_k8sha.core import clock, files, text_files, wait
 from pytest_k8sha.core.errors import (
@@ -342,7 +342,9 @@ class KindProvider(Provider):
                 (request.place / "kubeconfig.lock").unlink(missing_ok=True)
 
         timings = {"kind": round(deadline.spent, 3)}
-        client = _client(request.place)
+        private = request.place / "private"
+        private.mkdir(mode=0o700, exist_ok=True)
+        client = connect(kubeconfig, private)
         node_count = len(kind.engine.nodes(cluster))
         if not node_count:
             raise EnvironmentFailure(
@@ -353,7 +355,7 @@ class KindProvider(Provider):
         left = max(deadline.left, 5.0)
         goal = f"{node_count} nodes are Ready"
         wait.eventually(
-            lambda: _ready(client),
+            lambda: len(Nodes(client).ready()),
             what=goal,
             timeout=left,
             growth=1,
@@ -422,25 +424,6 @@ class KindProvider(Provider):
         )
         state.save()
         return state
-
-
-def _client(folder: Path) -> Client:
-    """The administrator's client, for the provider's own requests."""
-    from pytest_k8sha.clusters.kube.client import Client
-    from pytest_k8sha.clusters.kube.kubeconfig import load
-    from pytest_k8sha.core.model import Run
-    from pytest_k8sha.core.safety.guard import Guard
-
-    private = folder / "private"
-    private.mkdir(mode=0o700, exist_ok=True)
-    guard = Guard("kind", Impact.DISRUPT, Run(id="provider", owner="provider", expires=0))
-    connector = load(folder / "kubeconfig").connector(private)
-    return Client(connector, guard=guard, private=private, who="kubernetes-admin")
-
-
-def _ready(client: Client) -> int:
-    """Counts the nodes that accept pods."""
-    return sum(map(accepts_pods, client.get("/api/v1/nodes")["items"]))
 
 
 def _request_probes(client: Client) -> None:

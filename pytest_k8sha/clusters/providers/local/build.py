@@ -18,10 +18,10 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.clusters.providers.local.components import KUBERNETES
 from pytest_k8sha.clusters.providers.local.progress import ProgressReporter
 from pytest_k8sha.core import clock, files, temporary
 from pytest_k8sha.core.durations import HOUR, format_minutes
-from pytest_k8sha.core.errors import ProgramUnavailable
 from pytest_k8sha.core.runtime import processes
 
 if TYPE_CHECKING:
@@ -32,7 +32,6 @@ _STAGING = re.compile(r"^\s+(k8s\.io/[a-z-]+) => \./staging", re.MULTILINE)
 _GO_LINE = re.compile(r"^go (\S+)", re.MULTILINE)
 _BUILD_TIMEOUT = HOUR
 _FETCH_TIMEOUT = 1200.0
-_KUBERNETES_COMMANDS = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
 _KWOK = "sigs.k8s.io/kwok"
 _FLAGS = "-trimpath -buildvcs=false -gcflags=all=-dwarf=false"
 _PLAIN = ("-gcflags=all=-dwarf=false -l", "-gcflags=std=-dwarf=false")
@@ -101,14 +100,10 @@ class Builder:
                     f"etcd-and-tools-{family.version}", partial(self._etcd, family.version)
                 )
                 return module, packages, ""
-            case "kwok":
-                # Built in Go's module cache, to which the build writes nothing.
+            case _:
+                # KWOK is built in Go's module cache, to which the build writes nothing.
                 published = self._module(f"{_KWOK}@v{family.version}")["Dir"]
                 return Path(published), [f"{_KWOK}/cmd/kwok"], ""
-            case _:
-                raise ProgramUnavailable(
-                    "this program cannot be built from source", value=family.name
-                )
 
     def _compile(
         self, family: Family, module: Path, packages: list[str], flags: str, output: Path
@@ -159,7 +154,7 @@ class Builder:
         )
         (module / "go.mod").write_text(head + requirement)
         imports = "".join(
-            f'\t_ "k8s.io/kubernetes/cmd/{command}"\n' for command in _KUBERNETES_COMMANDS
+            f'\t_ "k8s.io/kubernetes/cmd/{command}"\n' for command in KUBERNETES.programs
         )
         (module / "tools.go").write_text(
             f"//go:build tools\n\npackage tools\n\nimport (\n{imports})\n"

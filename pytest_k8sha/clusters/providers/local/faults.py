@@ -105,12 +105,8 @@ class LocalFaults:
         self._order("stop", component, member)
 
     def kill(self, component: str, member: int = 0) -> tuple[float, float] | None:
-        for program in self._order("kill", component, member)["programs"]:
-            is_target = (program["component"], program["member"]) == (component, member)
-            if is_target and program["killed"]:
-                before, after = program["killed"]
-                return before, after
-        return None
+        killed = _program(self._order("kill", component, member), component, member).get("killed")
+        return (killed[0], killed[1]) if killed else None
 
     def start(self, component: str, member: int = 0) -> None:
         self._order("start", component, member)
@@ -119,11 +115,7 @@ class LocalFaults:
         self._order("freeze", component, member)
 
     def halted(self, component: str, member: int = 0) -> bool:
-        programs = self._control.order("status")["programs"]
-        return any(
-            (p["component"], p["member"], p["state"]) == (component, member, "frozen")
-            for p in programs
-        )
+        return _program(self._control.order("status"), component, member).get("state") == "frozen"
 
     def thaw(self, component: str, member: int = 0) -> None:
         self._order("thaw", component, member)
@@ -135,12 +127,8 @@ class LocalFaults:
         )
 
     def instance(self, component: str, member: int = 0) -> str:
-        for program in self._control.order("status")["programs"]:
-            if (program["component"], program["member"]) == (component, member):
-                if not program["pid"]:
-                    return ""
-                return f"{program['pid']} since {program['created']}"
-        return ""
+        program = _program(self._control.order("status"), component, member)
+        return f"{program['pid']} since {program['created']}" if program.get("pid") else ""
 
     def heal(self) -> None:
         from pytest_k8sha.clusters.kube import etcd_space
@@ -179,3 +167,11 @@ class LocalFaults:
         if component not in commands.PROGRAMS:
             raise UsageError("unknown component", value=component, allowed=commands.PROGRAMS)
         return self._control.order(op, component=component, member=member, **fields)
+
+
+def _program(status: dict[str, Any], component: str, member: int) -> dict[str, Any]:
+    """Returns one program of a supervisor's status; empty if the cluster has no such program."""
+    for program in status["programs"]:
+        if (program["component"], program["member"]) == (component, member):
+            return dict(program)
+    return {}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shutil
 from dataclasses import dataclass
+from itertools import islice
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -75,12 +76,8 @@ class Layout:
         planned = []
         for index in range(members):
             api = stable if members == 1 else next(rest)
-            planned.append(
-                ControlPlaneMember(
-                    index, api, *(next(rest) for _ in range(_ports_of_one(links=links) - 1))
-                )
-            )
-
+            others = islice(rest, ports_needed(1, links=links) - 1)
+            planned.append(ControlPlaneMember(index, api, *others))
         return cls(name, folder, stable, tuple(planned))
 
     @property
@@ -135,12 +132,8 @@ def ports_needed(members: int, *, links: bool = False) -> int:
     """Returns the number of ports of a cluster. Several members need one more, for their load
     balancer.
     """
-    each = _ports_of_one(links=links)
+    each = PORTS_PER_MEMBER + (LINK_PORTS if links else 0)
     return each if members == 1 else 1 + each * members
-
-
-def _ports_of_one(*, links: bool) -> int:
-    return PORTS_PER_MEMBER + (LINK_PORTS if links else 0)
 
 
 def plan_file(folder: Path) -> Path:
@@ -151,25 +144,13 @@ def socket_file(folder: Path) -> Path:
     return folder / "control.sock"
 
 
-def folders_that_go(folder: Path) -> list[Path]:
-    """The folders with keys or data, which are deleted with the cluster. Logs are kept."""
-    return [folder / name for name in ("data", "pki", "config")]
-
-
-def files_that_go(folder: Path) -> list[Path]:
-    return [
-        folder / "kubeconfig",
-        plan_file(folder),
-        socket_file(folder),
-        folder / "logs" / ETCD_SOCKET,
-    ]
-
-
 def clean(folder: Path) -> None:
-    """Removes the files that hold keys or data."""
-    for inner in folders_that_go(folder):
-        shutil.rmtree(inner, ignore_errors=True)
-    for file in files_that_go(folder):
+    """Removes the files that hold keys or data. Logs are kept."""
+    for name in ("data", "pki", "config"):
+        shutil.rmtree(folder / name, ignore_errors=True)
+
+    etcd_socket = folder / "logs" / ETCD_SOCKET
+    for file in (folder / "kubeconfig", plan_file(folder), socket_file(folder), etcd_socket):
         file.unlink(missing_ok=True)
 
 

@@ -15,6 +15,7 @@ from pytest_k8sha.core import wait
 from pytest_k8sha.core.errors import ApiError, RequestError
 from pytest_k8sha.core.kubernetes import well_known_labels
 from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.taints import NOT_READY
 from pytest_k8sha.core.model import Impact, Run
 
 if TYPE_CHECKING:
@@ -43,27 +44,23 @@ class Nodes:
     """The simulated nodes of one cluster, through its API."""
 
     def __init__(self, client: Client) -> None:
-        self._client = client
+        self.client = client
 
     @classmethod
     def of_cluster(cls, folder: Path) -> Nodes:
         """Connects to the cluster whose files are in ``folder``."""
         return cls(connect(folder / "kubeconfig", folder / "config"))
 
-    @property
-    def client(self) -> Client:
-        return self._client
-
     def create(self, options: LocalOptions, version: str) -> None:
         """Makes the node objects, as kubelets would by registering."""
         for index in range(options.nodes):
             # As bytes, since the guard stamps objects with a run: these belong to the cluster.
             body = json.dumps(manifest(index, options, version)).encode()
-            self._client.request("POST", "/api/v1/nodes", body=body)
+            self.client.request("POST", "/api/v1/nodes", body=body)
 
     def ready(self) -> list[str]:
         """Returns the names of the nodes that are Ready and accept pods."""
-        items = self._client.get("/api/v1/nodes")["items"]
+        items = self.client.get("/api/v1/nodes")["items"]
         return [node["metadata"]["name"] for node in items if accepts_pods(node)]
 
     def heartbeat(self, node: str, *, on: bool) -> None:
@@ -71,7 +68,7 @@ class Nodes:
         patch = json.dumps(
             {"metadata": {"labels": {HEARTBEAT_LABEL: "on" if on else "off"}}}
         ).encode()
-        self._client.request(
+        self.client.request(
             "PATCH",
             f"/api/v1/nodes/{node}",
             body=patch,
@@ -81,14 +78,14 @@ class Nodes:
     def await_server(self, timeout: float) -> None:
         """Waits for an API server that is ready. It may have been down until now."""
         wait.eventually(
-            lambda: self._client.get("/readyz"), what="the API server is ready", timeout=timeout
+            lambda: self.client.get("/readyz"), what="the API server is ready", timeout=timeout
         )
 
     def resume_all(self) -> None:
         """Every node that was silenced reports again."""
 
         def resume() -> bool:
-            stopped = self._client.get("/api/v1/nodes", labelSelector=f"{HEARTBEAT_LABEL}=off")
+            stopped = self.client.get("/api/v1/nodes", labelSelector=f"{HEARTBEAT_LABEL}=off")
             for node in stopped["items"]:
                 with ApiError.suppress(404):  # it was deleted meanwhile
                     self.heartbeat(node["metadata"]["name"], on=True)
@@ -99,7 +96,7 @@ class Nodes:
     def has_service_account(self) -> bool:
         """Whether pods can be made: the controller manager gave the default namespace its ServiceAccount."""
         try:
-            self._client.get("/api/v1/namespaces/default/serviceaccounts/default")
+            self.client.get("/api/v1/namespaces/default/serviceaccounts/default")
         except RequestError:
             return False
         return True
@@ -170,7 +167,5 @@ def pod_range(index: int) -> str:
 def accepts_pods(node: dict[str, Any]) -> bool:
     """Whether a node is Ready and has lost the not-ready taint. The controller manager removes that taint a moment
     after the condition has changed; until then all pods would go to the other nodes."""
-    taints = node["spec"].get("taints") or []
-    return is_ready(node) and not any(
-        taint["key"] == "node.kubernetes.io/not-ready" for taint in taints
-    )
+    taints = {taint["key"] for taint in node["spec"].get("taints") or []}
+    return is_ready(node) and NOT_READY not in taints

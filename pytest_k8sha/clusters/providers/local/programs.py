@@ -34,8 +34,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.local.components import Family
     from pytest_k8sha.core.settings import Settings
 
-ETCD_VERSION = STORE.version
-KWOK_VERSION = NODES.version
 _LONGEST_WAIT = 7200.0
 
 
@@ -126,14 +124,6 @@ class Finder:
             if name in family.programs:
                 return family
         return STORE_TOOLS
-
-    def wanted(self, name: str) -> str:
-        """Returns the version of a program that would be downloaded or built."""
-        return self.family(name).version
-
-    def cached(self, name: str) -> Path:
-        """Where the cache keeps it in the version that is downloaded or built."""
-        return self.ways.folder(self.family(name)) / name
 
     def here(self, family: Family) -> dict[str, InstalledProgram]:
         """Returns a matching set of a family's installed binaries: those in a folder that the user names and others of

@@ -10,12 +10,12 @@ import json
 import os
 import sys
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import pytest_k8sha
-from pytest_k8sha.clusters.providers.base import ClusterState, Request
+from pytest_k8sha.clusters.providers.base import ClusterState, Request, log_tails
 from pytest_k8sha.clusters.providers.local import commands, layout, ports
 from pytest_k8sha.clusters.providers.local.components import server_gates
 from pytest_k8sha.clusters.providers.local.control import Control, SupervisorGone, end_supervisor
@@ -35,8 +35,6 @@ if TYPE_CHECKING:
 
 _STAGES = Path(__file__).parent / "stages"
 _SUPERVISOR = "pytest_k8sha.clusters.providers.local.supervisor"
-_TAIL = 2000
-"""How many bytes of the end of each log an error shows."""
 _UP_TIMEOUT = 60.0
 """The supervisor's startup timeout in seconds, which allows for a busy machine. An exit is detected immediately."""
 _ATTEMPTS = 3
@@ -68,7 +66,7 @@ class Startup:
                     "another process took a reserved port; retrying with other ports"
                 )
                 # Otherwise any failure of the next attempt would look like a taken port.
-                for log in (self.request.place / "logs").glob("*.log"):
+                for log in self._logs():
                     log.unlink()
 
         raise AssertionError("the last attempt returns or raises")
@@ -76,6 +74,9 @@ class Startup:
     @property
     def _version(self) -> str:
         return self.programs[commands.APISERVER].version
+
+    def _logs(self) -> list[Path]:
+        return sorted((self.request.place / "logs").glob("*.log"))
 
     def _attempt(self) -> ClusterState:
         request = self.request
@@ -88,7 +89,7 @@ class Startup:
             supervisor = self._launch_supervisor(hold)
             timings = self._await_cluster(plan, supervisor)
         except BaseException as error:  # also after Ctrl-C, nothing may be left running
-            logs = _log_tails(request.place) if isinstance(error, K8shaError) else {}
+            logs = log_tails(self._logs()) if isinstance(error, K8shaError) else {}
             if supervisor is not None:
                 end_supervisor(request.place, supervisor)
 
@@ -130,19 +131,15 @@ class Startup:
     def _supervisor_plan(self, plan: Layout, hold: ports.Hold) -> dict[str, Any]:
         """Returns all that the supervisor needs to know, as JSON."""
         options = self.options
-        api_ports = [member.api for member in plan.members]
-        controller_ports = [member.controller_manager for member in plan.members]
-        links = []
-        if options.links:
-            links = [_link_ports(member) for member in plan.members]
+        links = list(map(_link_ports, plan.members)) if options.links else []
 
         return {
             "name": self.request.name,
-            "owner": _process_as_json(self.request.owner),
-            "maker": _process_as_json(processes.ProcessId.own()),
+            "owner": asdict(self.request.owner) if self.request.owner else None,
+            "maker": asdict(processes.ProcessId.own()),
             "commands": self._commands(plan),
-            "members": api_ports,
-            "controllers": controller_ports,
+            "members": [member.api for member in plan.members],
+            "controllers": [member.controller_manager for member in plan.members],
             "stable": plan.stable,
             "served": options.served or options.members,
             "links": links,
@@ -261,7 +258,7 @@ class Startup:
             ceiling=Impact.DISRUPT,
             options=self.options.model_dump(mode="json"),
             details={
-                "supervisor": _process_as_json(supervisor),
+                "supervisor": asdict(supervisor),
                 "server": plan.server,
                 "ports": port_numbers,
                 "version": self._version,
@@ -269,12 +266,6 @@ class Startup:
                 "timings": timings,
             },
         )
-
-
-def _process_as_json(process: processes.ProcessId | None) -> dict[str, Any] | None:
-    if process is None:
-        return None
-    return {"pid": process.pid, "created": process.created}
 
 
 def _python_path() -> str:
@@ -295,16 +286,6 @@ def _link_ports(member: ControlPlaneMember) -> dict[str, Any]:
         "peer": member.etcd_peer,
         "client": member.etcd_client,
     }
-
-
-def _log_tails(folder: Path) -> dict[Path, str]:
-    """Returns the end of each log that is not empty."""
-    tails = {}
-    for path in sorted((folder / "logs").glob("*.log")):
-        text = path.read_bytes()[-_TAIL:].decode("utf-8", "replace").strip()
-        if text:
-            tails[path] = text
-    return tails
 
 
 def _port_was_taken(logs: Iterable[str]) -> bool:

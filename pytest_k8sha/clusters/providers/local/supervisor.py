@@ -11,7 +11,6 @@ Linux: elsewhere `k8sha recover` ends them). Commands arrive over a socket in th
     {"op": "stop" | "kill" | "start" | "freeze" | "thaw", "component": …, "member": …}
     {"op": "cut" | "mend", "component": …, "member": …}                  what passes there (see `links`)
     {"op": "delay", "component": …, "member": …, "seconds": …}
-    {"op": "flag", "component": …, "member": …, "name": …, "value": …}   replaces a flag for the next start
     {"op": "restart", "component": …, "member": …, "flags": {…}}         sets flags now; a stopped program stays down
     {"op": "heal"}                            every program runs again, and everything passes
     {"op": "keep"}                            a cluster without an owner is made, and stays when its maker ends
@@ -362,13 +361,6 @@ class Supervisor:
                 self._find(order).freeze()
             case "thaw":
                 self._find(order).thaw()
-            case "flag":
-                child = self._find(order)
-                prefix = f"--{order['name']}="
-                child.argv = [
-                    prefix + order["value"] if text.startswith(prefix) else text
-                    for text in child.argv
-                ]
             case "restart":
                 await self._restart(self._find(order), order["flags"])
             case "cut":

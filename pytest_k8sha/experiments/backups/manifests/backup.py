@@ -15,7 +15,6 @@ from pydantic import AwareDatetime, BaseModel, Field, ValidationError
 
 from pytest_k8sha import __version__
 from pytest_k8sha.clusters.kube import manifests, normalize
-from pytest_k8sha.clusters.kube.normalize import group_of
 from pytest_k8sha.clusters.kube.resources import Resource
 from pytest_k8sha.core import limits, text_files
 from pytest_k8sha.core.errors import (
@@ -28,7 +27,7 @@ from pytest_k8sha.core.errors import (
 )
 from pytest_k8sha.core.kubernetes.conditions import condition
 from pytest_k8sha.core.kubernetes.object_keys import Key
-from pytest_k8sha.core.kubernetes.objects import Object, is_being_deleted, value_at
+from pytest_k8sha.core.kubernetes.objects import Object, group_in, is_being_deleted, value_at
 from pytest_k8sha.core.kubernetes.owners import controller
 from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.experiments.backups.manifests import archive, tokens
@@ -118,9 +117,9 @@ def inventory(
 
     unavailable = cluster.client.discovery.unavailable.items()
     problems = {
-        f"*.{group_of(name)}": reason
+        f"*.{group_in(name)}": reason
         for name, reason in unavailable
-        if not group_of(name).endswith(normalize.COMPUTED)
+        if not group_in(name).endswith(normalize.COMPUTED)
     }
 
     def list_kind(kind: Kind) -> list[Object]:
@@ -384,7 +383,7 @@ def _invalid_field(obj: Any) -> tuple[str, str] | None:
     shapes: dict[str, tuple[Any, type]] = {
         f"metadata.{key}": (obj["metadata"].get(key), kind) for key, kind in _METADATA.items()
     }
-    if "." not in group_of(obj["apiVersion"]):  # a custom resource may have a spec of any shape
+    if "." not in group_in(obj["apiVersion"]):  # a custom resource may have a spec of any shape
         shapes |= {key: (value_at(obj, key), kind) for key, kind in _BUILT_IN_FIELDS.items()}
 
     for key, (value, kind) in shapes.items():

@@ -23,7 +23,7 @@ from pytest_k8sha.core.errors import (
     WaitTimeout,
 )
 from pytest_k8sha.core.kubernetes.conditions import conditions_of
-from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.core.kubernetes.objects import is_kubernetes_group, value_at
 from pytest_k8sha.core.kubernetes.pod_templates import built_in_template
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.wait import eventually
@@ -251,7 +251,7 @@ def _rank(key: Key) -> int:
         return ORDER.index("PriorityClass")
 
     # A custom kind may have the name of a built-in one, as the Service of Knative does.
-    is_custom = "." in key.group and not key.group.endswith(".k8s.io")
+    is_custom = not is_kubernetes_group(key.group)
     if key.kind in ORDER and not is_custom:
         return ORDER.index(key.kind)
     return len(ORDER)

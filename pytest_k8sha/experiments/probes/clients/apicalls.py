@@ -48,7 +48,7 @@ def client_of(order: Mapping[str, Any], *, namespaces: set[str]) -> Client:
     context = kubeconfig.load(order["kubeconfig"] or None, order["context"] or None)
     private = Path(order["private"])
     base_ceiling = Impact.REHEARSE if order.get("rehearsal") else Impact.OBSERVE
-    connect = context.connector(private).connection
+    connect = context.connector(private)
     guard = Guard(
         cluster=order["cluster"],
         ceiling=Impact.EXERCISE if namespaces else base_ceiling,

@@ -74,9 +74,7 @@ def test_whose_certificate_it_is(host: str, names: tuple[str, ...], ok: bool) ->
 
 
 def certificate(days: float, *names: str) -> Certificate:
-    return Certificate(
-        "CN=a.example", NOW - timedelta(days=1), NOW + timedelta(days=days), 7, names
-    )
+    return Certificate("CN=a.example", NOW - timedelta(days=1), NOW + timedelta(days=days), names)
 
 
 def judged(

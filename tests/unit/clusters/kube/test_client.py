@@ -228,16 +228,14 @@ def test_the_token_is_sent_and_never_shown(tmp_path: Path) -> None:
 
 
 def test_impersonation_sends_user_and_every_group(tmp_path: Path) -> None:
-    """Each group is a header of its own; uid and extra are sent as well."""
+    """Each group is a header of its own."""
     with server(respond("200 OK", {"kind": "APIGroupDiscoveryList", "items": []})) as (url, heads):
-        user = client(url, tmp_path).impersonate("bob", ("a", "b"), uid="7", extra={"scopes": "x"})
+        user = client(url, tmp_path).impersonate("bob", ("a", "b"))
         user.get("/version")
     text = heads[-1].decode().lower()
     assert "impersonate-user: bob" in text
     assert "impersonate-group: a" in text
     assert "b" in text.split("impersonate-group:", 1)[1].split("user-agent")[0]
-    assert "impersonate-uid: 7" in text
-    assert "impersonate-extra-scopes: x" in text
 
 
 def test_new_objects_are_stamped(tmp_path: Path) -> None:
@@ -290,7 +288,7 @@ def test_many_threads_have_the_same_keys_at_once(tmp_path: Path) -> None:
         return Path(
             Context(one["current-context"], one)
             .connector(tmp_path / "keys")()
-            .configuration.ssl_ca_cert
+            .api_client.configuration.ssl_ca_cert
         ).read_text()
 
     with ThreadPoolExecutor(16) as pool:
@@ -324,28 +322,6 @@ print(sorted({"kubernetes", "requests", "websocket", "aiohttp", "cryptography"} 
         )
     tokens = [re.findall(rb"Bearer (\S+)", head) for head in heads]
     assert tokens == [[b"secret-token"], [], [b"other-token"], [b"secret-token"]]
-
-
-def test_a_client_is_built_from_a_users_own_api_client(tmp_path: Path) -> None:
-    """Its token is read for each request, is kept for another address, and is left out for an anonymous request."""
-    from kubernetes.client import ApiClient, Configuration
-
-    with server(respond("200 OK", {})) as (url, heads):
-        own = ApiClient(Configuration(host=url, api_key={"BearerToken": "Bearer first"}))
-        built = Client(
-            lambda: own, guard=Guard("t", Impact.OBSERVE, Run("run-1", "me", 0)), private=tmp_path
-        )
-        built.get("/version")
-        own.configuration.api_key["BearerToken"] = "Bearer second"
-        for identity in (built, built.at(url), built.anonymous()):
-            identity.get("/version")
-    assert built.api_client is own
-    assert [re.findall(rb"Bearer (\S+)", head) for head in heads] == [
-        [b"first"],
-        [b"second"],
-        [b"second"],
-        [],
-    ]
 
 
 @pytest.mark.parametrize("body", [{"kind": "ConfigMap", "data": "\ud800"}, {"count": 2**70 + 1}])

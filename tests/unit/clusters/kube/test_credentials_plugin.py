@@ -212,8 +212,8 @@ def test_a_certificate_is_renewed_with_its_plugin(servers: list[Recorder], tmp_p
         issue()
         client = connect()
         assert connect() is client
-        made.append(Path(str(client.configuration.cert_file)).read_text())
-        vars(client)["source"].reject(vars(client)["source"].credential())
+        made.append(Path(client.tls["cert_file"]).read_text())
+        client.source.reject(client.source.credential())
     assert len(set(made)) == 2
 
 

@@ -14,8 +14,9 @@ import pytest
 
 from pytest_k8sha.clusters.providers.local import build, download
 from pytest_k8sha.clusters.providers.local.commands import PROGRAMS
+from pytest_k8sha.clusters.providers.local.components import NODES, STORE
 from pytest_k8sha.clusters.providers.local.download import Release, Unreachable, fetch, release_of
-from pytest_k8sha.clusters.providers.local.programs import ETCD_VERSION, KWOK_VERSION, Finder
+from pytest_k8sha.clusters.providers.local.programs import Finder
 from pytest_k8sha.core.errors import ChecksumMismatch, EnvironmentFailure, WaitTimeout
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.settings import Settings
@@ -285,10 +286,10 @@ class TestReleaseUrls:
         assert release.sums == ""
 
     def test_this_platform_uses_the_pinned_version_of_kwok(self):
-        assert KWOK_VERSIONS[sys.platform] == KWOK_VERSION
+        assert KWOK_VERSIONS[sys.platform] == NODES.version
 
 
-VERSIONS = dict.fromkeys(PROGRAMS, "1.36.3") | {"etcd": ETCD_VERSION, "kwok": KWOK_VERSION}
+VERSIONS = dict.fromkeys(PROGRAMS, "1.36.3") | {"etcd": STORE.version, "kwok": NODES.version}
 GET_ALL_IN_EIGHT_THREADS = """
 from concurrent.futures import ThreadPoolExecutor
 from pytest_k8sha.clusters.providers.local.programs import Finder
@@ -358,5 +359,5 @@ class TestCache:
         results = [line for line in output.splitlines() if line.startswith("got")]
         downloads = downloaded_programs(server)
         assert exit_codes == [0, 0, 0], output
-        assert results == [f"got {KWOK_VERSION} 1.36.3 3.6.16"] * 24
+        assert results == [f"got {NODES.version} 1.36.3 3.6.16"] * 24
         assert len(downloads) == len(set(downloads)) == 5

@@ -9,7 +9,8 @@ from pathlib import Path
 import pytest
 
 from pytest_k8sha.clusters.providers.local import build, download
-from pytest_k8sha.clusters.providers.local.programs import ETCD_VERSION, Finder
+from pytest_k8sha.clusters.providers.local.components import STORE
+from pytest_k8sha.clusters.providers.local.programs import Finder
 from pytest_k8sha.core.errors import ProgramUnavailable
 from pytest_k8sha.core.settings import Settings
 
@@ -50,7 +51,7 @@ def test_the_order(settings: Settings, tmp_path: Path, said: list[str]) -> None:
         "K8SHA_BIN_DIR": tmp_path / "named",
         "KUBEBUILDER_ASSETS": tmp_path / "assets",
         "PATH": tmp_path / "path",
-        "cache": finder(settings, said).cached("kube-apiserver").parent,
+        "cache": settings.cache / "bin" / "kubernetes-1.36.3",
     }
     for folder in places.values():
         program(folder, "kube-apiserver", "1.36.3")
@@ -74,9 +75,7 @@ def test_another_version_is_passed_over(
 ) -> None:
     """On PATH only the version asked for counts, and the reason is kept for `k8sha doctor`."""
     program(tmp_path / "path", "kube-scheduler", "1.30.0")
-    cached = program(
-        finder(settings, said).cached("kube-scheduler").parent, "kube-scheduler", "1.36.3"
-    )
+    cached = program(settings.cache / "bin" / "kubernetes-1.36.3", "kube-scheduler", "1.36.3")
     found = finder(settings, said).get("kube-scheduler")
     assert found.path == cached
     assert "is 1.30.0, not 1.36.3" in found.notes[0]
@@ -99,7 +98,7 @@ def test_etcd_of_the_same_minor_version(
     settings: Settings, tmp_path: Path, said: list[str]
 ) -> None:
     """Another patch of etcd on PATH will do."""
-    minor = ETCD_VERSION.rpartition(".")[0]
+    minor = STORE.version.rpartition(".")[0]
     program(tmp_path / "path", "etcd", f"{minor}.1")
     assert finder(settings, said).get("etcd").source == "PATH"
 
@@ -139,10 +138,10 @@ def test_a_folder_that_is_not_there(settings: Settings, tmp_path: Path, said: li
 
 def test_the_version_is_asked_once(settings: Settings, tmp_path: Path, said: list[str]) -> None:
     """A program that did not change is not started again just to tell its version; one that did is."""
-    path = program(tmp_path / "path", "etcd", ETCD_VERSION)
-    path.write_text(f"#!/bin/sh\necho x >> {tmp_path}/asked\necho etcd {ETCD_VERSION}\n")
+    path = program(tmp_path / "path", "etcd", STORE.version)
+    path.write_text(f"#!/bin/sh\necho x >> {tmp_path}/asked\necho etcd {STORE.version}\n")
     for _ in range(3):
-        assert finder(settings, said).get("etcd").version == ETCD_VERSION
+        assert finder(settings, said).get("etcd").version == STORE.version
     assert (tmp_path / "asked").read_text() == "x\n"
     path.write_text(path.read_text() + "\n")
     finder(settings, said).get("etcd")

@@ -14,7 +14,7 @@ from typing import Any, cast
 import pytest
 
 from pytest_k8sha.clusters.cleanup import run_recovery
-from pytest_k8sha.clusters.kube.watch import Event
+from pytest_k8sha.clusters.kube.resources import Event
 from pytest_k8sha.core.errors import FileProblems, Inconclusive, NotEvaluated, WaitTimeout
 from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.model import Verdict
@@ -564,11 +564,10 @@ def test_the_first_end_of_a_restore_counts(monkeypatch: pytest.MonkeyPatch) -> N
         Event("MODIFIED", {"status": {"phase": phase, "hookStatus": {"hooksFailed": count}}})
         for phase, count in caught
     ]
-    monkeypatch.setattr(restore_request, "watch", lambda *_, **__: iter(events))
     made = {"metadata": {"name": "r", "namespace": "velero", "resourceVersion": "1"}}
-    restores: Any = None
+    restores: Any = SimpleNamespace(watch=lambda *_, **__: iter(events))
     assert restore_request._await_completion(restores, made, 5)["hookStatus"] == {"hooksFailed": 1}
-    monkeypatch.setattr(restore_request, "watch", lambda *_, **__: iter(events[:1]))
+    del events[1:]
     with pytest.raises(
         WaitTimeout, match=r"Velero has finished the restore: timed out .* last seen: Finalizing"
     ):
