@@ -15,9 +15,9 @@ from pytest_k8sha.checks.availability.restarts.placement import DEFAULT_SCHEDULE
 from pytest_k8sha.clusters.providers.twin import policies
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.kubernetes import pod_quotas
-from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
+from pytest_k8sha.core.kubernetes.endpoints import service_selects
+from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
-from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.core.kubernetes.storage import claim_of
 from pytest_k8sha.models.admission import admission_requests, match_conditions
 from pytest_k8sha.models.workloads import pod_references, root_causes
@@ -51,6 +51,10 @@ class Webhook:
 
     configuration: Object
     servers: list[Replica] | None
+
+    @property
+    def is_mutating(self) -> bool:
+        return "reinvocationPolicy" in self.configuration  # a validating webhook lacks this field
 
 
 @dataclass
@@ -265,25 +269,10 @@ def _without_label_keys(value: Any) -> Any:
 
 def _webhooks(source: Source) -> Iterator[Webhook]:
     """Yields the admission webhooks of the source, each with the ready pods behind its Service."""
-    for kind in ("mutating", "validating"):
-        for configuration in source.snapshot[
-            f"{kind}webhookconfigurations.admissionregistration.k8s.io"
-        ]:
-            for webhook in configuration.get("webhooks") or []:
-                service = value_at(webhook, "clientConfig.service") or {"name": "", "namespace": ""}
-                selector = value_at(
-                    source.find("services", service["name"], service["namespace"]), "spec.selector"
-                )
-                servers = None
-                if selector and webhook.get("failurePolicy") != "Ignore":
-                    candidates = (
-                        r
-                        for r in source.replicas
-                        if r.namespace == service["namespace"] and r.ready
-                    )
-                    servers = [
-                        replica
-                        for replica in candidates
-                        if covers(selector, labels_of(replica.pod))
-                    ]
-                yield Webhook(webhook, servers)
+    for webhook in (*source.webhooks("mutating"), *source.webhooks("validating")):
+        reference = value_at(webhook, "clientConfig.service") or {"name": "", "namespace": ""}
+        service = source.find("services", reference["name"], reference["namespace"])
+        servers = None
+        if value_at(service, "spec.selector") and webhook.get("failurePolicy") != "Ignore":
+            servers = [r for r in source.replicas if r.ready and service_selects(service, r.pod)]
+        yield Webhook(webhook, servers)

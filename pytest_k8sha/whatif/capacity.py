@@ -14,11 +14,12 @@ from functools import cache, cached_property
 from itertools import accumulate, chain
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.kubernetes import pod_resources, quantity
+from pytest_k8sha.core.kubernetes import pod_resources
 from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.models.nodes.new_nodes import NewNodes
+from pytest_k8sha.models.scheduler.resources import thousandths
 from pytest_k8sha.models.scheduler.spread_terms import required_affinity
 from pytest_k8sha.whatif import unschedulable
 from pytest_k8sha.whatif.outcomes import CAPACITY, Cause, ScenarioOutcome, Shortage
@@ -149,7 +150,7 @@ class Capacity:
         # Pods with the same nodes, requests and priority have the same rivals, and share one set of them.
         groups: dict[object, tuple[set[str], set[str]]] = {}
         for replica in waiting:
-            nodes = self._source.matching(*self._source.constraints(replica))
+            nodes = self._source.nodes_for(replica)
             requests = self._requests(replica)
             key = nodes, tuple(requests.items()), replica.priority
             if key not in groups:
@@ -199,7 +200,7 @@ class Capacity:
             if _depends_on_other_pods(replica) or (replica.claims and lacks_attachments):
                 continue
 
-            nodes = self._source.matching(*self._source.constraints(replica))
+            nodes = self._source.nodes_for(replica)
             if has_room(nodes, tuple(requests[replica].items())):
                 with_room.add(replica)
         return with_room
@@ -342,9 +343,7 @@ class Capacity:
         cause = self._pending[replica]
         if cause.code != CAPACITY or not {"CPU", "memory"}.issuperset(cause.resources):
             return ""
-        return self._new_nodes.resizing(
-            self._source.matching(*self._source.constraints(replica)) - self._unavailable
-        )
+        return self._new_nodes.resizing(self._source.nodes_for(replica) - self._unavailable)
 
     def _autoscaler(self, replica: Replica, *, helps: bool) -> str:
         """Names the node autoscaler that may make room for a pod. ``helps``: a node of an existing type did."""
@@ -364,10 +363,8 @@ class Capacity:
 
     def _free(self, node: str, replicas: Iterable[Replica]) -> MilliAmounts:
         """Returns the resources that a node has left with these pods on it."""
-        allocatable = value_at(self._source.nodes[node], "status.allocatable") or {}
-        free = Counter(
-            {name: int(quantity.parse(amount) * 1000) for name, amount in allocatable.items()}
-        )
+        allocatable = value_at(self._source.nodes[node], "status.allocatable")
+        free = Counter(thousandths(pod_resources.amounts(allocatable)))
         for replica in replicas:
             free.subtract(self._requests(replica))
         return free
@@ -375,9 +372,7 @@ class Capacity:
 
 def _requests(replica: Replica) -> MilliAmounts:
     requests = pod_resources.requests(replica.pod["spec"])
-    return Counter(
-        {"pods": 1000} | {name: int(amount * 1000) for name, amount in requests.items() if amount}
-    )
+    return Counter({"pods": 1000} | thousandths(requests))
 
 
 def _nodes_filled(spare: list[int], demand: int) -> int:

@@ -80,9 +80,7 @@ class NextPods:
         if _MUTATING_WEBHOOKS in snapshot.unread:
             return True
 
-        scopes: list[Object] = []
-        for configuration in snapshot[_MUTATING_WEBHOOKS]:
-            scopes += configuration.get("webhooks") or []
+        scopes = list(self._source.webhooks("mutating"))
         for policy in snapshot[_MUTATING_POLICIES]:
             scope = policy["spec"].get("matchConstraints") or {}
             scopes.append({**scope, "rules": scope.get("resourceRules")})

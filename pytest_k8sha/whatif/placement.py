@@ -39,9 +39,7 @@ class Placement:
 
     _watch: PodWatch
 
-    def __init__(
-        self, source: Source, client: Client, store: Store, copy: ClusterState | None = None
-    ) -> None:
+    def __init__(self, source: Source, client: Client, store: Store, copy: ClusterState) -> None:
         self.copy = copy
         self.source = source
         self.client = client
@@ -139,12 +137,8 @@ class Placement:
         # As after a reset, the scheduler gets to see the deletions before the next pod.
         self._is_synced = False
 
-    def evict(self, replica: Replica) -> ApiError | None:
-        """Evicts the pod of a replica. Returns the error if the eviction API refuses."""
-        return self.evict_all([[replica]])[replica]
-
     def evict_all(self, groups: Iterable[Sequence[Replica]]) -> dict[Replica, ApiError | None]:
-        """Like `evict` for several groups at the same time. The pods of one group are evicted in their order."""
+        """Evicts the groups at the same time, and the pods of each in order. Returns the error of each refusal."""
 
         def evict_group(group: Sequence[Replica]) -> dict[Replica, ApiError | None]:
             return {replica: self._request_eviction(replica) for replica in group}

@@ -40,7 +40,7 @@ def _preemptible_pods(state: Rescheduling, highest: int) -> Counter[str]:
     preemptors = set()
     for replica in state.placement.moved:
         if state.is_running(replica) and replica.pod["spec"].get("preemptionPolicy") != "Never":
-            preemptors.add((replica.priority, source.matching(*source.constraints(replica))))
+            preemptors.add((replica.priority, source.nodes_for(replica)))
 
     counts: Counter[str] = Counter()
     for replica in source.replicas:

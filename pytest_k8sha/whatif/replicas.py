@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict
+from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import cached_property, partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Literal
 
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.grouping import grouped
@@ -212,7 +213,7 @@ class Source:
 
         constraints = [own]
         for volume in self.volumes_of(replica):
-            affinity = volumes.affinity_of(volume, zone_labels=True, nodes=self.nodes.values())
+            affinity = volumes.affinity_of(volume, self.nodes.values())
             if affinity:  # taints do not concern a volume
                 constraints.append(affinity | {"tolerations": [{"operator": "Exists"}]})
         return constraints
@@ -229,13 +230,20 @@ class Source:
         passing = [filters.feasible(spec, only_schedulable=False) for spec in constraints]
         return filters.intersection(filters.schedulable, *passing)
 
+    def nodes_for(self, replica: Replica) -> frozenset[str]:
+        """Returns the ready and schedulable nodes that accept a pod and can mount its volumes."""
+        return self.matching(*self.constraints(replica))
+
+    def webhooks(self, phase: Literal["mutating", "validating"]) -> Iterator[Object]:
+        """Yields the admission webhooks of one phase."""
+        resource = f"{phase}webhookconfigurations.admissionregistration.k8s.io"
+        for configuration in self.snapshot[resource]:
+            yield from configuration.get("webhooks") or ()
+
     def has_attached_volume(self, replica: Replica) -> bool:
         """Whether one of its volumes must be detached from its node before another node can use it."""
-        for name in replica.claims:
-            claim = self.find("persistentvolumeclaims", name, replica.namespace)
-            if not any(mode.endswith("Many") for mode in volumes.access_modes(claim)):
-                return True
-        return False
+        claims = (self.find("persistentvolumeclaims", n, replica.namespace) for n in replica.claims)
+        return not all(map(volumes.is_shareable, claims))
 
     @cached_property
     def only_zone(self) -> str:
@@ -261,14 +269,6 @@ def _inventory(snapshot: ClusterSnapshot) -> Inventory:
     for kind in KINDS:
         workloads += [Workload(obj) for obj in snapshot.of_kind("apps", kind)]
 
-    schedulable = []
-    others = []
-    for node in snapshot["nodes"]:
-        if is_schedulable(node):
-            schedulable.append(node)
-        else:
-            others.append(node)
-
     pods = [pod for pod in snapshot["pods"] if not (is_terminated(pod) or is_being_deleted(pod))]
     inventory = Inventory(
         workloads=workloads,
@@ -276,8 +276,8 @@ def _inventory(snapshot: ClusterSnapshot) -> Inventory:
         budgets=snapshot["poddisruptionbudgets.policy"],
         replica_sets=snapshot["replicasets.apps"],
         pods=pods,
-        nodes=schedulable,
-        resting=others,
+        nodes=list(filter(is_schedulable, snapshot["nodes"])),
+        resting=[node for node in snapshot["nodes"] if not is_schedulable(node)],
         objects=snapshot.of_kind,
     )
     return owners.complete(inventory, partial(_replica_count, _replica_paths(snapshot)))

@@ -8,8 +8,10 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.kubernetes import node_affinity, pod_quotas, pod_resources
-from pytest_k8sha.core.kubernetes.objects import name_of
-from pytest_k8sha.whatif import stateful_sets, unschedulable
+from pytest_k8sha.core.kubernetes.objects import name_of, value_at
+from pytest_k8sha.core.kubernetes.owners import owner_of
+from pytest_k8sha.core.kubernetes.rollouts import ordinal_of
+from pytest_k8sha.whatif import unschedulable
 from pytest_k8sha.whatif.admission import Admission, other_scheduler
 from pytest_k8sha.whatif.outcomes import CAPACITY, Cause, WorkloadEffect
 
@@ -129,18 +131,13 @@ class Rescheduling:
         return manifest
 
     def _in_order(self, replicas: Iterable[Replica]) -> list[Replica]:
-        """Sorts by priority, as the scheduler's queue does.
-
-        Then small pods come first, which leaves the least room for large ones, and workloads take turns.
-        """
+        """Sorts by `queue_position`. Among equal pods, the workloads take turns."""
         turns: Counter[str] = Counter()
 
         def key(replica: Replica) -> tuple[float, ...]:
-            spec = self.admission.replacement(replica).manifest["spec"]
-            requests = pod_resources.requests(spec)
             turns[replica.workload] += 1
-            size = (float(requests.get(name, 0)) for name in ("cpu", "memory"))
-            return -(spec.get("priority") or 0), *size, turns[replica.workload]
+            manifest = self.admission.replacement(replica).manifest
+            return *queue_position(manifest), turns[replica.workload]
 
         return sorted(replicas, key=key)
 
@@ -177,7 +174,7 @@ class Rescheduling:
 
         A StatefulSet may create a pod only when those with lower ordinals are ready.
         """
-        for earlier in stateful_sets.predecessors(self.source, replica):
+        for earlier in self._predecessors(replica):
             if not earlier.ready:
                 text = f"its pods start in order, and {name_of(earlier.pod)} is not ready"
                 return Cause("ordered-start", text)
@@ -187,6 +184,19 @@ class Rescheduling:
             if cause and cause.code != CAPACITY:
                 return cause
         return None
+
+    def _predecessors(self, replica: Replica) -> list[Replica]:
+        """Returns the replicas that must be ready before a built-in StatefulSet creates this one."""
+        if replica.controller != "StatefulSet" or replica.has_operator:
+            return []
+
+        name = owner_of(replica.pod)["name"]
+        owner = self.source.find("statefulsets.apps", name, replica.namespace)
+        if not owner or value_at(owner, "spec.podManagementPolicy") == "Parallel":
+            return []
+
+        keys = (f"{replica.namespace}/{name}-{n}" for n in range(ordinal_of(replica.pod)))
+        return list(filter(None, map(self.source.by_revision.get, keys)))
 
     def _quota_cause(
         self, replica: Replica, manifest: Object, batch: dict[Replica, Object]
@@ -285,3 +295,10 @@ class Rescheduling:
             for name in rivals & effects.keys():
                 effects[name].cause = effects[name].cause or cause
                 effects[name].order_dependent = len(rivals) > 1
+
+
+def queue_position(pod: Object) -> tuple[float, ...]:
+    """Orders by priority, as the scheduler does. Then small pods come first, leaving the least room for large ones."""
+    requests = pod_resources.requests(pod["spec"])
+    size = (float(requests.get(name, 0)) for name in ("cpu", "memory"))
+    return -(pod["spec"].get("priority") or 0), *size

@@ -85,6 +85,12 @@ def zones(snapshot: ClusterSnapshot) -> list[Scenario]:
     return [selected(snapshot, "lose", f"zone={name}") for name in names]
 
 
+def survivable_zones(snapshot: ClusterSnapshot) -> list[Scenario]:
+    """Like `zones`, but empty if there is only one."""
+    losses = zones(snapshot)
+    return losses if len(losses) > 1 else []
+
+
 def nodes(snapshot: ClusterSnapshot) -> list[Scenario]:
     """The loss of each ready node."""
     return [Scenario("lose", f"node {name}", (name,)) for name in upgrade(snapshot).nodes]

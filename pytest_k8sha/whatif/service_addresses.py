@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Subject
-from pytest_k8sha.core.kubernetes.objects import value_at
+from pytest_k8sha.core.kubernetes.endpoints import load_balancer_addresses
 from pytest_k8sha.whatif.outcomes import LOST_ADDRESS, Cause, ServiceEffect
 
 if TYPE_CHECKING:
@@ -48,6 +48,4 @@ def _external_addresses(service: Object) -> list[str]:
     if not spec.get("externalIPs"):
         return []
 
-    balancers = value_at(service, "status.loadBalancer.ingress") or ()
-    assigned = [entry.get("ip") or entry.get("hostname", "") for entry in balancers]
-    return [*spec["externalIPs"], *assigned]
+    return [*spec["externalIPs"], *load_balancer_addresses(service)]

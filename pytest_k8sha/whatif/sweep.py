@@ -66,7 +66,6 @@ class Sweep:
     def running_copy(self) -> ClusterState:
         """Starts the copy, and returns it to a caller that changes nothing."""
         self.start()
-        assert self._placement.copy  # noqa: S101 - `bare_copy.start` sets it
         return self._placement.copy
 
     def close(self) -> None:

@@ -81,5 +81,5 @@ def _remaining_domains(state: Rescheduling, replica: Replica, term: Object) -> s
     """Returns the values of a term's topology key on the remaining nodes that a pod may use."""
     source = state.source
     domains = source.inventory.domains_by_node(term["topologyKey"])
-    nodes = source.matching(*source.constraints(replica)) - state.lost
+    nodes = source.nodes_for(replica) - state.lost
     return set(map(domains.get, nodes))

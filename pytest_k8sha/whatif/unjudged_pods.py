@@ -35,7 +35,7 @@ def skipped(
     for workload in source.inventory.scalable:
         if namespaces and workload.namespace not in namespaces:
             continue
-        if sum(map(is_ready, source.inventory.pods_of(workload))) < workload.replicas:
+        if source.inventory.ready_count(workload) < workload.replicas:
             yield Finding.skipped(workload, _NOT_READY, code="not-ready")
 
     yield from _confined_entry_points(source, nodes, namespaces)

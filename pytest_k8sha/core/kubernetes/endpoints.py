@@ -53,3 +53,16 @@ def is_serving_endpoint(endpoint: Mapping[str, Any]) -> bool:
     # `ready` is always true with publishNotReadyAddresses, so `serving` counts where it is set.
     serving = conditions.get("serving", conditions.get("ready", True))
     return bool(serving) and not conditions.get("terminating")
+
+
+def load_balancer_addresses(obj: Object) -> list[str]:
+    """Returns the IP addresses or host names in the status of a Service or an Ingress."""
+    entries = value_at(obj, "status.loadBalancer.ingress") or ()
+    addresses = (entry.get("ip") or entry.get("hostname") for entry in entries)
+    return [address for address in addresses if address]
+
+
+def is_exposed(service: Object) -> bool:
+    """Whether clients outside the cluster can connect to a Service."""
+    spec = service.get("spec") or {}
+    return spec.get("type") in {"LoadBalancer", "NodePort"} or bool(spec.get("externalIPs"))

@@ -4,15 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
-from functools import cached_property
+from functools import cached_property, partial
 from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core.kubernetes import node_affinity, selectors
 from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
-from pytest_k8sha.core.kubernetes.label_index import SelectorIndex
-from pytest_k8sha.core.kubernetes.objects import is_being_deleted, labels_of, namespace_of
+from pytest_k8sha.core.kubernetes.objects import labels_of, namespace_of
 from pytest_k8sha.core.kubernetes.owners import is_daemon_set_pod
-from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.storage import claims_of
 from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
 from pytest_k8sha.core.text import listed
@@ -21,11 +19,17 @@ from pytest_k8sha.models.diagnosis.state import IN_PROGRESS, PROVEN, ClusterStat
 from pytest_k8sha.models.diagnosis.symptom import MESSAGE_LENGTH, Symptom, quote
 from pytest_k8sha.models.nodes.node_lifecycle import is_temporary
 from pytest_k8sha.models.scheduler.node_filters import NodeFilters, NodeNames
+from pytest_k8sha.models.scheduler.pod_filters import (
+    anti_affinity_terms,
+    covers_namespace,
+    keeps_its_node,
+)
 from pytest_k8sha.models.scheduler.spread_terms import required_affinity
 from pytest_k8sha.models.workloads.starting import YOUNG
 from pytest_k8sha.models.workloads.unmanaged_pods import runs_to_completion
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.kubernetes.label_index import SelectorIndex
     from pytest_k8sha.core.kubernetes.objects import Object
 
 
@@ -164,38 +168,21 @@ class Scheduling:
         )
 
     def _conflicts(self, pod: Object) -> Iterator[_Conflict]:
+        covers = partial(
+            covers_namespace, find_namespace=partial(self._state.find, "", "Namespace")
+        )
         for running, term in self._terms.matching(labels_of(pod)):
-            if self._covers(term, running, namespace_of(pod)):
+            if covers(term, running, namespace_of(pod)):
                 yield _Conflict(running, running, term)
 
         for term in required_affinity(pod["spec"], "podAntiAffinity"):
             for namespace, pods in self._state.pods_by_namespace.items():
-                if not self._covers(term, pod, namespace):
+                if not covers(term, pod, namespace):
                     continue
-                for running in filter(_stays, pods):
+                for running in filter(keeps_its_node, pods):
                     if selectors.selects(term.get("labelSelector"), labels_of(running)):
                         yield _Conflict(running, pod, term)
 
-    def _covers(self, term: Object, holder: Object, namespace: str) -> bool:
-        """Whether a term applies to the pods of a namespace."""
-        named = term.get("namespaces") or []
-        if term.get("namespaceSelector") is None:
-            return namespace in (named or [namespace_of(holder)])
-
-        labels = labels_of(self._state.find("", "Namespace", namespace) or {})
-        return namespace in named or selectors.selects(term["namespaceSelector"], labels)
-
     @cached_property
     def _terms(self) -> SelectorIndex[tuple[Object, Object]]:
-        entries = []
-        for pod in self._state.of_kind("", "Pod"):
-            for term in required_affinity(pod["spec"], "podAntiAffinity"):
-                if _stays(pod):
-                    entries.append((term.get("labelSelector"), (pod, term)))
-        return SelectorIndex(entries)
-
-
-def _stays(pod: Object) -> bool:
-    """Whether a pod has a node, and will not leave it by itself."""
-    is_leaving = is_terminated(pod) or is_being_deleted(pod) or runs_to_completion(pod)
-    return bool(pod["spec"].get("nodeName")) and not is_leaving
+        return anti_affinity_terms(filter(keeps_its_node, self._state.of_kind("", "Pod")))

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, labels_of, name_of
 from pytest_k8sha.core.kubernetes.pod_status import is_serving, is_terminated
 from pytest_k8sha.core.registry import ExtensionPoint
+from pytest_k8sha.models.workloads.results import require
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
@@ -93,6 +94,15 @@ class Replicas:
 
     def __str__(self) -> str:
         return f"{self.component.name} in {self.namespace}"
+
+
+def installed(cluster: ConnectedCluster, components: Iterable[NetworkComponent]) -> list[Replicas]:
+    """Returns the replicas of each component that the cluster runs. Raises `NotEvaluated` if it runs none."""
+    candidates = served(cluster, components)
+    running = [each for component in candidates for each in replicas_of(cluster, component)]
+    names = " or ".join(component.name for component in candidates)
+    require(running, names or "known network add-on")
+    return running
 
 
 def served(

@@ -7,15 +7,23 @@ count, in which case the result of `TermFilter` is not the whole answer.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass
 from functools import cached_property
 
 from pytest_k8sha.core.kubernetes.label_index import SelectorIndex
-from pytest_k8sha.core.kubernetes.objects import Object, is_being_deleted
+from pytest_k8sha.core.kubernetes.objects import (
+    Object,
+    is_being_deleted,
+    labels_of,
+    namespace_of,
+    value_at,
+)
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
+from pytest_k8sha.core.kubernetes.selectors import selects
 from pytest_k8sha.models.scheduler.spread_terms import Term, required_affinity, terms_of
 from pytest_k8sha.models.workloads.model import Inventory, Workload
+from pytest_k8sha.models.workloads.unmanaged_pods import runs_to_completion
 
 
 @dataclass(frozen=True)
@@ -76,15 +84,11 @@ class OtherPods:
             if not (id(pod) in own or is_terminated(pod) or is_being_deleted(pod))
         ]
 
-    def terms_against(self, labels: Mapping[str, str]) -> list[tuple[Object, Object]]:
-        """Returns each required anti-affinity term that selects the labels, after its pod. Ignores namespaces."""
-        return self._anti_affinity_terms.matching(labels)
-
     def _repelling(self, workload: Workload) -> list[Object]:
         """Returns the pods whose anti-affinity selects the workload. Anti-affinity is symmetric: the scheduler also
         enforces the terms of the pods that already run."""
         pods = []
-        for pod, term in self.terms_against(workload.labels):
+        for pod, term in self._anti_affinity_terms.matching(workload.labels):
             if workload.namespace in self._namespaces(term, pod["metadata"]["namespace"]):
                 pods.append(pod)
         return pods
@@ -118,8 +122,35 @@ class OtherPods:
 
     @cached_property
     def _anti_affinity_terms(self) -> SelectorIndex[tuple[Object, Object]]:
-        entries = []
-        for pod in self._inventory.pods:
-            for term in required_affinity(pod.get("spec"), "podAntiAffinity"):
-                entries.append((term.get("labelSelector"), (pod, term)))
-        return SelectorIndex(entries)
+        return anti_affinity_terms(self._inventory.pods)
+
+
+def anti_affinity_terms(pods: Iterable[Object]) -> SelectorIndex[tuple[Object, Object]]:
+    """Returns an index that finds each required anti-affinity term that selects given labels, after its pod.
+
+    It ignores namespaces, for which there is `covers_namespace`.
+    """
+    entries = []
+    for pod in pods:
+        for term in required_affinity(pod.get("spec"), "podAntiAffinity"):
+            entries.append((term.get("labelSelector"), (pod, term)))
+    return SelectorIndex(entries)
+
+
+def covers_namespace(
+    term: Object, holder: Object, namespace: str, find_namespace: Callable[[str], Object | None]
+) -> bool:
+    """Whether an affinity term of the pod ``holder`` applies to the pods of a namespace."""
+    names = term.get("namespaces") or []
+    selector = term.get("namespaceSelector")
+    if selector is None:
+        return namespace in (names or [namespace_of(holder)])
+    if namespace in names or not selector:  # an empty selector matches all namespaces
+        return True
+    return selects(selector, labels_of(find_namespace(namespace) or {}))
+
+
+def keeps_its_node(pod: Object) -> bool:
+    """Whether a pod has a node, and will not leave it by itself. One that ends only delays a new pod."""
+    is_leaving = is_terminated(pod) or is_being_deleted(pod) or runs_to_completion(pod)
+    return bool(value_at(pod, "spec.nodeName")) and not is_leaving

@@ -79,7 +79,7 @@ class NodeResources:
             if slot in self._volume_limits:
                 slots[slot] += _ONE
 
-        return _thousandths(pod_resources.requests(spec)) | {"pods": _ONE} | dict(slots)
+        return thousandths(pod_resources.requests(spec)) | {"pods": _ONE} | dict(slots)
 
     def room(self, nodes: NodeNames, priority: float, requests: dict[str, int]) -> Room:
         """Returns those of the nodes on which a pod fits. Do not change the result."""
@@ -146,7 +146,7 @@ class NodeResources:
             slots = {
                 slot: limits.get(name, _UNLIMITED) for slot, limits in self._volume_limits.items()
             }
-            free[name] = Counter(_thousandths(allocatable)) + Counter(slots)
+            free[name] = Counter(thousandths(allocatable)) + Counter(slots)
 
         for pod in self._scheduled_pods:
             if pod.priority >= priority:
@@ -203,7 +203,7 @@ class NodeResources:
         return limits
 
 
-def _thousandths(amounts: pod_resources.Amounts) -> dict[str, int]:
+def thousandths(amounts: pod_resources.Amounts) -> dict[str, int]:
     return {
         name: value.numerator * _ONE // value.denominator
         for name, value in amounts.items()

@@ -55,8 +55,13 @@ def access_modes(claim: Object | None) -> list[str]:
     return value_at(claim, "spec.accessModes") or []
 
 
+def is_shareable(claim: Object | None) -> bool:
+    """Whether several nodes can mount a claim at the same time."""
+    return any(mode.endswith("Many") for mode in access_modes(claim))
+
+
 def affinity_of(
-    volume: Object | None, *, zone_labels: bool, nodes: Iterable[Object] = ()
+    volume: Object | None, nodes: Iterable[Object] = (), *, zone_labels: bool = True
 ) -> Object:
     """Returns a pod spec that selects the nodes that can mount a PersistentVolume; empty if all can.
 
@@ -67,9 +72,7 @@ def affinity_of(
     if required:
         return node_affinity.requiring(required)
 
-    if not (volume and zone_labels):
-        return {}
-    return _affinity_of_labels(volume, nodes)
+    return _affinity_of_labels(volume, nodes) if volume and zone_labels else {}
 
 
 def _affinity_of_labels(volume: Object, nodes: Iterable[Object]) -> Object:
@@ -127,9 +130,7 @@ def restricted_volumes(inventory: Inventory, workload: Workload) -> list[Volume]
                 return None
 
             volume = volumes.get(value_at(claims.get(name), "spec.volumeName"))
-            affinity = affinity_of(
-                volume, zone_labels=True, nodes=inventory.node_filters.nodes.values()
-            )
+            affinity = affinity_of(volume, inventory.node_filters.nodes.values())
             if volume and affinity:
                 restricted.append(Volume(volume["metadata"]["name"], name, pod, affinity))
     return restricted

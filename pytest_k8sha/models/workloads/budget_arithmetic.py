@@ -23,14 +23,9 @@ def bound_field(budget: Mapping[str, Any]) -> str:
 
 def bound(budget: Mapping[str, Any]) -> str:
     """Returns the ``minAvailable`` or ``maxUnavailable`` of a budget, as written."""
-    spec = budget.get("spec") or {}
-    written = [
-        f"{name}: {spec[name]}"
-        for name in ("maxUnavailable", "minAvailable")
-        if spec.get(name) is not None
-    ]
-    if written:
-        return written[0]
+    _, _, name = bound_field(budget).partition(".")
+    if name:
+        return f"{name}: {budget['spec'][name]}"
     return "a budget with neither minAvailable nor maxUnavailable"
 
 

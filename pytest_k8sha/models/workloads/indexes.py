@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
-from functools import cached_property
+from functools import cache, cached_property
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.core.kubernetes.autoscalers import min_active_replicas, min_replicas, scale_target
+from pytest_k8sha.core.kubernetes.autoscalers import min_replicas, scale_target
 from pytest_k8sha.core.kubernetes.label_index import LabelIndex, SelectorIndex
-from pytest_k8sha.core.kubernetes.objects import Object, is_being_deleted, labels_of
+from pytest_k8sha.core.kubernetes.objects import Object, is_being_deleted, labels_of, value_at
 from pytest_k8sha.core.kubernetes.owners import workload_reference
 from pytest_k8sha.models.workloads.unread_kinds import AUTOSCALER, WORKLOADS, UnreadKinds
 
@@ -57,10 +57,12 @@ class Indexes:
 
     def __init__(self, inventory: Contents) -> None:
         self._inventory = inventory
-        self._service_selectors: dict[str, SelectorIndex[Object]] = {}
-        self._budget_selectors: dict[str, SelectorIndex[Object]] = {}
-        self._templates: dict[str, LabelIndex[Workload]] = {}
-        self._pods: dict[str, LabelIndex[Object]] = {}
+        self.service_selectors = cache(self._index_services)
+        self.budget_selectors = cache(self._index_budgets)
+        self.template_labels = cache(self._index_templates)
+        self.pod_labels = cache(self._index_pods)
+        self.domains: dict[str, dict[str, str]] = {}
+        """The topology value of each node, by the label's key; filled by `Inventory.domains_by_node`."""
         self._others: dict[tuple[str, str], defaultdict[str, dict[str, Object]] | None] = {}
         self.results: defaultdict[object, dict[int, Any]] = defaultdict(dict)
         """What `result` has cached, by method and by the id of the workload."""
@@ -79,11 +81,6 @@ class Indexes:
 
         result: T = results[key]
         return result
-
-    @cached_property
-    def domains(self) -> dict[str, dict[str, str]]:
-        """The topology value of each node, by the label's key; filled by `Inventory.domains_by_node`."""
-        return {}
 
     @cached_property
     def workloads(self) -> defaultdict[str, list[Workload]]:
@@ -130,43 +127,23 @@ class Indexes:
     def limits(self) -> defaultdict[str, list[Object]]:
         return _by_namespace(self._inventory.limits)
 
-    def service_selectors(self, namespace: str) -> SelectorIndex[Object]:
+    def _index_services(self, namespace: str) -> SelectorIndex[Object]:
         """Returns an index that finds the Services of a namespace that select given labels."""
-        if namespace not in self._service_selectors:
-            selectors = (
-                ((s.get("spec") or {}).get("selector"), s) for s in self.services[namespace]
-            )
-            # A Service without a selector selects no pods, whereas an empty matchLabels selects
-            # all.
-            self._service_selectors[namespace] = SelectorIndex(
-                ({"matchLabels": m}, s) for m, s in selectors if m
-            )
-        return self._service_selectors[namespace]
+        selectors = ((value_at(s, "spec.selector"), s) for s in self.services[namespace])
+        # A Service without a selector selects no pods, whereas an empty matchLabels selects all.
+        return SelectorIndex(({"matchLabels": labels}, s) for labels, s in selectors if labels)
 
-    def budget_selectors(self, namespace: str) -> SelectorIndex[Object]:
+    def _index_budgets(self, namespace: str) -> SelectorIndex[Object]:
         """Returns an index that finds the PodDisruptionBudgets of a namespace that select given labels."""
-        if namespace not in self._budget_selectors:
-            selectors = (
-                ((b.get("spec") or {}).get("selector"), b) for b in self.budgets[namespace]
-            )
-            self._budget_selectors[namespace] = SelectorIndex(selectors)
-        return self._budget_selectors[namespace]
+        return SelectorIndex((value_at(b, "spec.selector"), b) for b in self.budgets[namespace])
 
-    def template_labels(self, namespace: str) -> LabelIndex[Workload]:
+    def _index_templates(self, namespace: str) -> LabelIndex[Workload]:
         """Returns an index that finds the workloads of a namespace whose pod template a selector matches."""
-        if namespace not in self._templates:
-            self._templates[namespace] = LabelIndex(
-                (w.labels, w) for w in self.workloads[namespace]
-            )
-        return self._templates[namespace]
+        return LabelIndex((workload.labels, workload) for workload in self.workloads[namespace])
 
-    def pod_labels(self, namespace: str) -> LabelIndex[Object]:
+    def _index_pods(self, namespace: str) -> LabelIndex[Object]:
         """Returns an index that finds the pods of a namespace that a selector matches."""
-        if namespace not in self._pods:
-            self._pods[namespace] = LabelIndex(
-                (labels_of(pod), pod) for pod in self.pods[namespace]
-            )
-        return self._pods[namespace]
+        return LabelIndex((labels_of(pod), pod) for pod in self.pods[namespace])
 
     def objects_by_name(self, group: str, kind: str, namespace: str) -> dict[str, Object] | None:
         """The objects of any other kind in a namespace, by name. None if the user may not list the kind."""
@@ -224,16 +201,6 @@ class Indexes:
             target = scale_target(scaler)
             scalers.setdefault((target.kind, target.namespace, target.name), scaler)
         return scalers
-
-    @cached_property
-    def minimums(self) -> dict[tuple[str, str, str], int]:
-        """The lowest number of replicas of each of the `autoscalers`, by the same key."""
-        return {key: min_active_replicas(scaler) for key, scaler in self.autoscalers.items()}
-
-    @property
-    def scalable(self) -> list[Workload]:
-        """The same as `Inventory.scalable`."""
-        return self._inventory.scalable  # type: ignore[attr-defined, no-any-return]
 
     @cached_property
     def _groups(self) -> dict[str, Workload]:

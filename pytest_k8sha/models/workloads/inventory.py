@@ -330,8 +330,7 @@ def _readiness(inventory: Inventory) -> dict[str, bool]:
 
     with suppress(ApiError):
         for workload in inventory.scalable:
-            ready_pods = sum(map(is_ready, inventory.pods_of(workload)))
-            readiness[str(workload)] = ready_pods >= workload.replicas
+            readiness[str(workload)] = inventory.ready_count(workload) >= workload.replicas
 
     with suppress(ApiError):
         for budget in inventory.budgets:

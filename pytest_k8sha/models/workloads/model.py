@@ -279,6 +279,10 @@ class Inventory(Contents):
             return pods
         return [pod for pod in pods if role_of(pod) == workload.role]
 
+    def ready_count(self, workload: Workload) -> int:
+        """How many of `pods_of` are ready."""
+        return sum(map(is_ready, self.pods_of(workload)))
+
     @_per_workload
     def running_containers(self, workload: Workload) -> list[Object]:
         """The containers and native sidecars of the workload's newest pod, including those that admission injected;

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.endpoints import is_exposed
 from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
 from pytest_k8sha.core.model import Purpose
 from pytest_k8sha.models.workloads.state import DATA_PORTS, is_cache, is_database
@@ -46,7 +47,7 @@ def purpose_of(inventory: Inventory, workload: Workload) -> Purpose | None:
         if is_persistent or workload.kind != "Deployment":
             return Purpose.DATABASE
 
-    if any(map(_is_external, services)) or _WEB_PORTS.intersection(workload.host_ports):
+    if any(map(is_exposed, services)) or _WEB_PORTS.intersection(workload.host_ports):
         return Purpose.ENTRY_POINT
     return None
 
@@ -67,8 +68,3 @@ def _has_only_database_ports(services: list[Object]) -> bool:
     for service in services:
         ports |= {port.get("port") for port in value_at(service, "spec.ports") or ()}
     return bool(ports) and ports <= DATA_PORTS
-
-
-def _is_external(service: Object) -> bool:
-    spec = service.get("spec") or {}
-    return spec.get("type") in {"LoadBalancer", "NodePort"} or bool(spec.get("externalIPs"))

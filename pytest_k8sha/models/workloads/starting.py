@@ -34,7 +34,7 @@ def unsettled(inventory: Inventory) -> Iterator[Workload | Object]:
         if workload.builtin:
             ready = _ready_replicas(workload.obj)
         else:
-            ready = sum(map(is_ready, inventory.pods_of(workload)))
+            ready = inventory.ready_count(workload)
 
         if ready < inventory.wanted(workload):
             yield workload

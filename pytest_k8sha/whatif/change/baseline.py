@@ -48,8 +48,8 @@ def loss_was_no_better(
         return False
 
     lost_nodes = set(scenario.nodes)
-    lost = [replica for replica in _replicas(before, workload) if replica.node in lost_nodes]
-    return all(before.matching(*before.constraints(replica)) <= lost_nodes for replica in lost)
+    lost = [replica for replica in before.by_workload[workload] if replica.node in lost_nodes]
+    return all(before.nodes_for(replica) <= lost_nodes for replica in lost)
 
 
 def blocked_before(before: Source, after: Source, blocker: Blocker) -> bool:
@@ -110,11 +110,7 @@ def _has_same_pods(before: Source, after: Source, workload: str) -> bool:
     """Returns whether the change left the pods of a workload, and their declared number, as they were."""
     if before.desired.get(workload) != after.desired.get(workload):
         return False
-    return _identities(_replicas(before, workload)) == _identities(_replicas(after, workload))
-
-
-def _replicas(source: Source, workload: str) -> list[Replica]:
-    return [replica for replica in source.replicas if replica.workload == workload]
+    return _identities(before.by_workload[workload]) == _identities(after.by_workload[workload])
 
 
 def _identities(replicas: Iterable[Replica]) -> set[tuple[str, str, bool]]:

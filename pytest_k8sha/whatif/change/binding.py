@@ -8,6 +8,8 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of, name_of
 from pytest_k8sha.core.kubernetes.storage import (
+    NO_PROVISIONER,
+    can_bind,
     claim_reference,
     provisioned_volume,
     provisioned_volume_name,
@@ -41,45 +43,21 @@ def bind(client: Client, claim: Object) -> None:
 
 def _volume_for(client: Client, claim: Object) -> Object | None:
     """Returns the volume that is reserved for a claim, a new one, or a free one of its class."""
-    spec = claim["spec"]
-    classes = {
-        name_of(obj): obj for obj in client.resource("storage.k8s.io/v1", "StorageClass").list()
-    }
-    volumes = client.resource("v1", "PersistentVolume").list()
-    for volume in volumes:
-        if _is_reserved(volume, claim):
-            return volume
-    if spec.get("volumeName"):
-        return None
+    volumes = [v for v in client.resource("v1", "PersistentVolume").list() if can_bind(claim, v)]
+    reserved = [volume for volume in volumes if volume["spec"].get("claimRef")]
+    if reserved or claim["spec"].get("volumeName"):
+        return next(iter(reserved or volumes), None)
 
-    class_name = storage_class_of(claim)
-    storage_class = classes.get(class_name, {})
+    classes = client.resource("storage.k8s.io/v1", "StorageClass").list()
+    storage_class = next((obj for obj in classes if name_of(obj) == storage_class_of(claim)), {})
     is_immediate = storage_class.get("volumeBindingMode", "Immediate") == "Immediate"
     # A class with this provisioner has only volumes that were created by hand.
-    driver = storage_class.get("provisioner", "").replace("kubernetes.io/no-provisioner", "")
+    driver = storage_class.get("provisioner", "").replace(NO_PROVISIONER, "")
     # With WaitForFirstConsumer, the scheduler sets this annotation once it has chosen a node.
     node = annotations_of(claim).get("volume.kubernetes.io/selected-node", "")
     if driver and (node or is_immediate):
         return _provision(client, claim, driver, node)
-    if not is_immediate:
-        return None
-
-    for volume in volumes:
-        is_free = not volume["spec"].get("claimRef")
-        if is_free and storage_class_of(volume) == class_name:
-            return volume
-    return None
-
-
-def _is_reserved(volume: Object, claim: Object) -> bool:
-    """Whether the volume names the claim, or is free and named by it."""
-    reference = volume["spec"].get("claimRef")
-    if reference:
-        return all(
-            reference.get(key) in {None, claim["metadata"][key]}
-            for key in ("namespace", "name", "uid")
-        )
-    return bool(name_of(volume) == claim["spec"].get("volumeName"))
+    return volumes[0] if volumes and is_immediate else None
 
 
 def _provision(client: Client, claim: Object, driver: str, node: str) -> Object:

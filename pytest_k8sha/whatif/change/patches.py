@@ -172,10 +172,7 @@ def _scenarios_that_can_differ(result: Rehearsal) -> list[Scenario]:
     if not changes_pods and len(priorities) <= 1:
         return [upgrade]
 
-    zones = scenarios.zones(snapshot)
-    if len(zones) < 2:
-        zones = []
-    return [*zones, *scenarios.nodes(snapshot), upgrade]
+    return [*scenarios.survivable_zones(snapshot), *scenarios.nodes(snapshot), upgrade]
 
 
 def _pods(source: Source) -> set[tuple[str, str, str, bool]]:
@@ -330,5 +327,5 @@ def _nodes(state: State, workloads: Iterable[str]) -> set[str]:
     nodes: set[str] = set()
     for workload in workloads:
         for replica in state.replicas.get(workload, ()):
-            nodes |= source.matching(*source.constraints(replica))
+            nodes |= source.nodes_for(replica)
     return nodes

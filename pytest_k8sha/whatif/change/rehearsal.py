@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager
+from collections.abc import Collection, Mapping, Sequence
+from contextlib import ExitStack
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -35,19 +35,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.safety.journal import Journal
 
 
-def rehearse(
-    cluster: Cluster,
-    change: Path,
-    base: Path | None,
-    journal: Journal,
-    stack: ExitStack | None = None,
-) -> Rehearsal:
-    """Like `rehearse_manifests`, for the files or folders of a change and its base."""
-    rendered = manifests.load(change, allow_empty=bool(base))
-    earlier = manifests.load(base, allow_empty=bool(rendered)) if base else None
-    return rehearse_manifests(cluster, rendered, earlier, journal, stack)
-
-
 def rehearse_manifests(
     cluster: Cluster,
     rendered: list[Object],
@@ -63,7 +50,7 @@ def rehearse_manifests(
     has_base = base is not None
     earlier = base or []
 
-    source = source_of(cluster)
+    source = changeable.adapted(reader.read(cluster.snapshot, cluster.name))
     # Without them, the controllers of the copy would never finish the rollout of a Deployment.
     unread_resources.require(source, ["replicasets.apps"])
 
@@ -94,7 +81,8 @@ def rehearse_manifests(
         else:
             source = definitions.with_schemas(source, manifests.schema_groups(written))
             source = definitions.without_unused(source, manifests.schema_groups(desired))
-            twin = (stack or inner).enter_context(copy_of(cluster, source, journal))
+            state = (stack or inner).enter_context(provider.temporary_twin(source, journal))
+            twin = writable(cluster, state)
             before = read_state(twin, source)
 
         autoscaled = set(scaling.autoscalers(remaining))
@@ -150,19 +138,6 @@ def _read_originals(
 def _custom_groups(keys: Collection[Key]) -> set[str]:
     """Returns the API groups of the CustomResourceDefinitions, which are named ``plural.group``."""
     return {key.name.partition(".")[2] for key in keys if key.kind == "CustomResourceDefinition"}
-
-
-def source_of(cluster: Cluster, snapshot: ClusterSnapshot | None = None) -> ClusterSnapshot:
-    """Returns the snapshot from which a copy that accepts changes starts. Reads it, unless one is given."""
-    source = snapshot or reader.read(cluster.snapshot, cluster.name)
-    return changeable.adapted(source)
-
-
-@contextmanager
-def copy_of(cluster: Cluster, source: ClusterSnapshot, journal: Journal) -> Iterator[Cluster]:
-    """Starts a temporary copy from ``source``, and removes it on exit."""
-    with provider.temporary_twin(source, journal) as state:
-        yield writable(cluster, state)
 
 
 def writable(cluster: Cluster, copy: ClusterState) -> Cluster:

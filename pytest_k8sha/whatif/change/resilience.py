@@ -28,10 +28,9 @@ _PLACEMENT = ("affinity", "nodeSelector", "tolerations", "topologySpreadConstrai
 
 def effects(rehearsal: Rehearsal, journal: Journal) -> Iterator[Finding]:
     """Yields the workloads that survive the loss of a zone less well, and the objects that newly block a drain."""
-    zones = scenarios.zones(rehearsal.before.snapshot)
-    if len(zones) < 2:
+    zones = scenarios.survivable_zones(rehearsal.before.snapshot)
+    if not zones:
         yield Finding.skipped("the loss of a zone", "the cluster has fewer than 2 zones")
-        zones = []
     if rehearsal.after is rehearsal.before:
         return
 

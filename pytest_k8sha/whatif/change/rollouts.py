@@ -111,10 +111,7 @@ def _is_ready(state: State, workload: str) -> bool:
 
 
 def _pending_replica(state: State, workload: str) -> Replica | None:
-    for replica in state.replicas.get(workload, ()):
-        if not replica.node:
-            return replica
-    return None
+    return next((r for r in state.replicas.get(workload, ()) if not r.node), None)
 
 
 def _has_update_failure(state: State, workload: str, code: str) -> bool:

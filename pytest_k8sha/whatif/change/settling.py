@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive
+from pytest_k8sha.core.kubernetes import pod_diagnosis
 from pytest_k8sha.core.kubernetes.conditions import condition, is_observed, is_ready
 from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, name_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
-from pytest_k8sha.core.kubernetes.pod_diagnosis import without_preemption
 from pytest_k8sha.core.kubernetes.pod_status import is_serving, is_terminated
 from pytest_k8sha.core.kubernetes.rollouts import is_settled, replica_counts
 from pytest_k8sha.core.wait import report_wait
@@ -187,11 +187,7 @@ def _pending_reason(pod: Object) -> str:
     if pod["spec"].get("nodeName"):
         return ""
 
-    message = condition(pod, "PodScheduled").get("message")
-    if message:
-        reason = without_preemption(message).rstrip(".,")
-        return f"a pod stays Pending: {reason}"
-    if not waits_for_add_on(pod):
-        return ""
-
-    return "a pod waits for its scheduler"
+    failure = pod_diagnosis.of_scheduling(pod)
+    if failure and failure.evidence:
+        return f"a pod stays Pending: {failure.evidence.rstrip('.,')}"
+    return "a pod waits for its scheduler" if waits_for_add_on(pod) else ""

@@ -2,21 +2,19 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
 from dataclasses import dataclass, field
 from functools import cached_property
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.checks.availability.workloads.disruptions.updates import rollout
-from pytest_k8sha.core.finding import Finding, Subject
-from pytest_k8sha.core.kubernetes.owners import owner_of
-from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.whatif import unread_resources
 from pytest_k8sha.whatif.change.manifests import index
 from pytest_k8sha.whatif.replicas import Replica, Source
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.kubernetes.object_keys import Key
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.models.network.rules import Rules
@@ -49,16 +47,8 @@ class State:
     @cached_property
     def replicas(self) -> dict[str, list[Replica]]:
         """The pods of each workload, including DaemonSets."""
-        result: defaultdict[str, list[Replica]] = defaultdict(list)
-        for replica in self.source.replicas:
-            if replica.controller == "DaemonSet":
-                owner = ObjectRef(
-                    "DaemonSet", owner_of(replica.pod)["name"], replica.namespace, "apps/v1"
-                )
-                result[Subject(owner)].append(replica)
-            elif replica.workload:
-                result[replica.workload].append(replica)
-        return dict(result)
+        replicas = self.source.replicas
+        return grouped((r.owner, r) for r in replicas if r.workload or r.controller == "DaemonSet")
 
 
 @dataclass

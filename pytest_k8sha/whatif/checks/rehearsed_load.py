@@ -109,8 +109,4 @@ def _scenarios(snapshot: ClusterSnapshot, whatif: WhatIf) -> list[Scenario]:
         return selected
 
     # If a node and its zone have the same effect, the finding names the first: the smaller loss.
-    losses = scenarios.nodes(snapshot)
-    zones = scenarios.zones(snapshot)
-    if len(zones) > 1:
-        losses += zones
-    return losses
+    return [*scenarios.nodes(snapshot), *scenarios.survivable_zones(snapshot)]

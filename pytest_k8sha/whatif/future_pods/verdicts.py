@@ -141,7 +141,7 @@ class Verdicts:
             return ""
 
         for webhook in start.admission.webhooks:
-            if "reinvocationPolicy" in webhook.configuration:  # only mutating webhooks have it
+            if webhook.is_mutating:
                 return f"webhook {webhook.configuration['name']} changes the pod"
 
         if self._source.snapshot["mutatingadmissionpolicies.admissionregistration.k8s.io"]:

@@ -18,11 +18,9 @@ if TYPE_CHECKING:
 
 def outage(autoscaler: str, sweep: Sweep, workloads: Sequence[Running]) -> Outage:
     """Says which workloads need new nodes to recover. No autoscaler runs on the copy, so its losses show that."""
-    place = "zone"
-    losses = scenarios.zones(sweep.source.snapshot)
-    if len(losses) < 2:
-        place = "node"
-        losses = scenarios.nodes(sweep.source.snapshot)
+    zones = scenarios.survivable_zones(sweep.source.snapshot)
+    place = "zone" if zones else "node"
+    losses = zones or scenarios.nodes(sweep.source.snapshot)
 
     waiting: set[str] = set()
     for outcome in map(sweep.run, losses):
@@ -74,6 +72,6 @@ def _is_confined(source: Source, replicas: list[Replica], nodes: set[str]) -> bo
     """Whether the pods run on these nodes, and no other node accepts them."""
     scheduled = [replica for replica in replicas if replica.node]
     for replica in scheduled:
-        if replica.node not in nodes or source.matching(*source.constraints(replica)) - nodes:
+        if replica.node not in nodes or source.nodes_for(replica) - nodes:
             return False
     return bool(scheduled)

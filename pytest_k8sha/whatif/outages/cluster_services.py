@@ -80,13 +80,10 @@ def control_plane(source: Source, workloads: Sequence[Running], leases: Sequence
 
 def _pod_webhooks(source: Source) -> Iterator[Object]:
     """Yields the webhooks for new pods, except those that only validate and are ignored when they are down."""
-    for phase in ("mutating", "validating"):
-        resource = f"{phase}webhookconfigurations.admissionregistration.k8s.io"
-        for configuration in source.snapshot[resource]:
-            for webhook in configuration.get("webhooks") or ():
-                is_needed = phase == "mutating" or not _fails_open(webhook)
-                if is_needed and _ANY_POD.matched_by({"rules": webhook.get("rules")}):
-                    yield webhook
+    validating = (hook for hook in source.webhooks("validating") if not _fails_open(hook))
+    for webhook in (*source.webhooks("mutating"), *validating):
+        if _ANY_POD.matched_by({"rules": webhook.get("rules")}):
+            yield webhook
 
 
 def _fails_open(webhook: Object) -> bool:

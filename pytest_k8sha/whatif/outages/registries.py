@@ -11,6 +11,7 @@ from pytest_k8sha.clusters.dependencies.graph import parts_of
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.containers import all_containers, long_running
+from pytest_k8sha.core.kubernetes.endpoints import load_balancer_addresses
 from pytest_k8sha.core.kubernetes.image_names import image_of
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.text import listed
@@ -165,8 +166,7 @@ class Registries:
 def _addresses(service: Object) -> Iterator[str]:
     name = f"{name_of(service)}.{service['metadata']['namespace']}.svc"
     hosts = [name, f"{name}.cluster.local", service["spec"].get("clusterIP")]
-    for balancer in value_at(service, "status.loadBalancer.ingress") or ():
-        hosts.append(balancer.get("ip") or balancer.get("hostname"))
+    hosts += load_balancer_addresses(service)
 
     for port in service["spec"].get("ports") or ():
         for host in filter(None, hosts):

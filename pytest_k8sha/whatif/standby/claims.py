@@ -117,7 +117,7 @@ class NewClaims:
         volume = self._free_volume(scale_up, claim)
         if volume:
             self._check_driver(scale_up, value_at(volume, "spec.csi.driver"))
-            return volumes.affinity_of(volume, zone_labels=True, nodes=self._source.nodes.values())
+            return volumes.affinity_of(volume, self._source.nodes.values())
 
         class_name = storage.storage_class_of(claim)
         storage_class = self._source.find(_CLASSES, class_name)
@@ -177,20 +177,18 @@ class NewClaims:
             scale_up.fail(f"no-volume:{driver}", text, f"install the CSI driver {driver}")
 
     def _check_sharing(self, scale_up: ScaleUp, claim: Object) -> None:
-        if not claim or scale_up.size == 1 or _is_shareable(claim):
+        if not claim or scale_up.size == 1 or volumes.is_shareable(claim):
             return
 
         name = name_of(claim)
-        if _is_shareable(volumes.find_claim(self._primary.inventory, scale_up.pod.namespace, name)):
+        if volumes.is_shareable(
+            volumes.find_claim(self._primary.inventory, scale_up.pod.namespace, name)
+        ):
             text = f"its pods share claim {name}, which only one node can mount"
             remedy = (
                 f"give it a claim with the access modes that {name} has in {self._primary.name}"
             )
             scale_up.fail(f"no-volume:{name}", text, remedy)
-
-
-def _is_shareable(claim: Object | None) -> bool:
-    return any(mode.endswith("Many") for mode in volumes.access_modes(claim))
 
 
 def _obstacle(claim: Object, storage_class: Object) -> tuple[str, str] | None:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.containers import all_containers
+from pytest_k8sha.core.kubernetes.endpoints import load_balancer_addresses
 from pytest_k8sha.core.kubernetes.objects import annotations_of, value_at
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.text import listed
@@ -104,8 +105,7 @@ def _addresses(cluster: ClusterView) -> dict[str, str]:
 
         hosts = annotations_of(service).get(_DNS_NAMES, "").split(",")
         hosts += value_at(service, "spec.externalIPs") or ()
-        for balancer in value_at(service, "status.loadBalancer.ingress") or ():
-            hosts.append(balancer.get("ip") or balancer.get("hostname") or "")
+        hosts += load_balancer_addresses(service)
         for host in hosts:
             servers[host.strip(" .")] = str(ObjectRef.of(service))
 

@@ -89,7 +89,7 @@ def _obstacles(
             yield "claim-label", reason, f"change the label {label} when you restore the claim"
 
     file_backup = "replicate the data, or back up its files and restore them into a new volume"
-    affinity = volumes.affinity_of(volume, zone_labels=True, nodes=nodes)
+    affinity = volumes.affinity_of(volume, nodes)
     if affinity and not any(node_affinity.matches(affinity, node) for node in nodes):
         required = "; ".join(node_affinity.describe(affinity).values())
         reason = f"no node there matches the volume in {primary.name} ({required})"

@@ -11,6 +11,7 @@ from pytest_k8sha.clusters.dependencies.routes import GATEWAY_API, ROUTE_KINDS
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.endpoints import is_exposed
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
 from pytest_k8sha.core.kubernetes.ports import target_container, target_of, target_port_number
 from pytest_k8sha.core.kubernetes.selectors import covers
@@ -110,14 +111,14 @@ class StandbyRoutes:
 
     def _judge_exposure(self, key: _Key, original: Object, service: Object) -> Finding | None:
         """Compares how clients outside the cluster reach a Service."""
-        if not _is_exposed(original):
+        if not is_exposed(original):
             return None
 
         primary = self._primary.name
         own_type = service["spec"].get("type", "ClusterIP")
         original_type = original["spec"].get("type", "ClusterIP")
         text = f"it has the type {own_type}, but in {primary} it is exposed as {original_type}"
-        if not _is_exposed(service):
+        if not is_exposed(service):
             # The standby may be meant to get these requests through a route.
             return self._missing(service, text, suggestion=key in self._matches_by_service)
         if original_type == "LoadBalancer" and own_type != original_type:
@@ -279,12 +280,6 @@ def _routes(cluster: ClusterView) -> dict[str, Object]:
     for kind in ROUTE_KINDS:
         routes += cluster.inventory.objects(GATEWAY_API, kind)
     return {str(ObjectRef.of(route)): route for route in routes}
-
-
-def _is_exposed(service: Object) -> bool:
-    """Whether clients outside the cluster can connect to a Service."""
-    spec = service["spec"]
-    return spec.get("type") in {"LoadBalancer", "NodePort"} or bool(spec.get("externalIPs"))
 
 
 def _parents(route: Object) -> Iterator[str]:

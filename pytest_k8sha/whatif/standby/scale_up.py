@@ -135,7 +135,7 @@ def _add_pods(scale_up: ScaleUp, claims: NewClaims, source: Source) -> None:
         scale_up.new.append(Replica(manifest, str(pod.workload), pod.template["spec"]))
 
     if not pod.sample:
-        names = source.matching(*source.constraints(scale_up.new[0]))
+        names = source.nodes_for(scale_up.new[0])
         nodes = [source.nodes[name] for name in names]
         scale_up.findings += kubelet.rejections(pod.workload, pod.pod, nodes)
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.core.kubernetes import pod_quotas, pod_resources
+from pytest_k8sha.core.kubernetes import pod_quotas
 from pytest_k8sha.core.kubernetes.containers import all_containers
 from pytest_k8sha.core.kubernetes.endpoints import service_selects
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
@@ -18,6 +18,7 @@ from pytest_k8sha.whatif.future_pods.prediction import FuturePod, Occasion
 from pytest_k8sha.whatif.future_pods.trial import Start, with_preemption_policy
 from pytest_k8sha.whatif.future_pods.verdicts import Verdicts
 from pytest_k8sha.whatif.outcomes import CAPACITY, Cause
+from pytest_k8sha.whatif.rescheduling import queue_position
 from pytest_k8sha.whatif.standby import pod_affinity
 
 if TYPE_CHECKING:
@@ -93,7 +94,7 @@ class ScaleUpTrial:
 
         self._admitted[scale_up] = answer
         spec = with_preemption_policy(self._source, answer.manifest)["spec"]
-        if not scale_up.pod.sample and any(map(_is_mutating, answer.webhooks)):
+        if not scale_up.pod.sample and any(hook.is_mutating for hook in answer.webhooks):
             spec = self._with_sidecars(scale_up, spec)
 
         for replica in scale_up.new:
@@ -144,7 +145,8 @@ class ScaleUpTrial:
         """Schedules the new pods and their victims. Returns the scheduler's message for each that stays Pending."""
         queue = list(self._manifests)
         while True:
-            batch = {r: self._manifests[r] for r in sorted(queue, key=self._position)}
+            queue.sort(key=lambda replica: queue_position(self._manifests[replica]))
+            batch = {replica: self._manifests[replica] for replica in queue}
             pending = self._placement.schedule(batch)
             victims = [victim for victim in self._placement.preempted() if victim.workload]
             for victim in victims:
@@ -155,11 +157,6 @@ class ScaleUpTrial:
             if not victims and len(pending) in {0, len(batch)}:
                 return pending
             queue = [*pending, *victims]
-
-    def _position(self, replica: Replica) -> tuple[float, ...]:
-        """Orders by priority. Then small pods come first, which leaves the least room for large ones."""
-        requests = pod_resources.requests(self._manifests[replica]["spec"])
-        return -self._priority(replica), *(float(requests.get(n, 0)) for n in ("cpu", "memory"))
 
     def _priority(self, replica: Replica) -> int:
         return self._manifests[replica]["spec"].get("priority") or 0
@@ -278,7 +275,3 @@ def _add(scale_up: ScaleUp, finding: Finding, code: str) -> None:
         scale_up.findings.append(replace(finding, code=code))
     else:
         scale_up.mark_unknown(finding.seen)
-
-
-def _is_mutating(webhook: Webhook) -> bool:
-    return "reinvocationPolicy" in webhook.configuration

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, NamedTuple
 
-from pytest_k8sha.checks.availability.node_pools.generations import POOL_LABELS
+from pytest_k8sha.checks.availability.node_pools.generations import POOL_LABELS, pool_name
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
 
 if TYPE_CHECKING:
@@ -25,22 +25,10 @@ class ManualLabel(NamedTuple):
 
 def find(nodes: Iterable[Object]) -> Iterator[ManualLabel]:
     """Yields the labels that a new node of the same pool may lack. Nodes without a pool can be upgraded in place."""
-    pools = defaultdict(list)
-    for node in nodes:
-        pool = _pool_of(node)
-        if pool:
-            pools[pool].append(node)
-
+    pools = grouped((pool_name(node, POOL_LABELS), node) for node in nodes)
     for pool, members in pools.items():
-        yield from _in_pool(pool, members)
-
-
-def _pool_of(node: Object) -> str:
-    labels = labels_of(node)
-    for key in POOL_LABELS:
-        if labels.get(key):
-            return labels[key]
-    return ""
+        if pool:
+            yield from _in_pool(pool, members)
 
 
 def _in_pool(pool: str, nodes: list[Object]) -> Iterator[ManualLabel]:

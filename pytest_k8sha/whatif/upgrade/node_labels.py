@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.availability.node_pools.generations import UNIFORM_POOL_LABELS
+from pytest_k8sha.checks.availability.node_pools.generations import UNIFORM_POOL_LABELS, pool_name
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of, name_of, value_at
@@ -142,8 +142,7 @@ def _only_on_old_nodes(nodes: list[Object]) -> dict[str, _Loss]:
     """The labels that no node with the newest kubelet of its pool has."""
     pools: dict[tuple[bool, str], list[Object]] = defaultdict(list)
     for node in filter(kubelet_minor, nodes):
-        labels = labels_of(node)
-        pool = next((labels[key] for key in UNIFORM_POOL_LABELS if key in labels), "")
+        pool = pool_name(node, UNIFORM_POOL_LABELS)
         pools[node_roles.is_control_plane(node), pool].append(node)
 
     losses = {}

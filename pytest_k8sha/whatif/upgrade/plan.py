@@ -6,13 +6,12 @@ from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.conditions import finished_condition
 from pytest_k8sha.core.kubernetes.objects import group_of, value_at
 from pytest_k8sha.core.kubernetes.owners import controller
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
-from pytest_k8sha.core.kubernetes.versions import minor_of
+from pytest_k8sha.core.kubernetes.versions import server_minor
 from pytest_k8sha.core.model import ObjectRef
 
 if TYPE_CHECKING:
@@ -40,12 +39,7 @@ class Upgrade:
     @property
     def current(self) -> int:
         """The minor version of the API server. Raises `Inconclusive` if it is unknown."""
-        minor = minor_of(self.snapshot.version)
-        if minor is None:
-            raise Inconclusive(
-                f"the API server reports an unknown version: {self.snapshot.version!r}"
-            )
-        return minor
+        return server_minor(self.snapshot.version)
 
     def objects(self) -> Iterator[Object]:
         """Yields the objects of the selected namespaces, and all cluster-scoped ones."""

@@ -9,7 +9,7 @@ from pytest_k8sha.whatif.placement import Placement
 def test_only_the_pods_whose_eviction_succeeded_leave_the_copy():
     first, refused, other = replicas = [Mock(namespace="shop") for _ in range(3)]
     client = Mock()
-    placement = Placement(Mock(replicas=[]), client, Mock())
+    placement = Placement(Mock(replicas=[]), client, Mock(), Mock())
     for replica in replicas:
         placement._register(replica, "node-1", {})
 

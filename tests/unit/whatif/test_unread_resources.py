@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from types import SimpleNamespace
+
 import pytest
 
 from pytest_k8sha.clusters.providers.twin.snapshot import ClusterSnapshot
@@ -58,7 +60,8 @@ def test_a_change_without_effect_passes_only_if_the_deciding_kinds_were_read(
 
 
 def test_without_replica_sets_a_change_is_inconclusive_before_a_copy_starts(monkeypatch):
-    monkeypatch.setattr(change_rehearsal, "source_of", lambda _: without("replicasets.apps"))
+    monkeypatch.setattr(change_rehearsal.reader, "read", lambda *_: without("replicasets.apps"))
+    cluster = SimpleNamespace(snapshot=None, name="east")
 
     with pytest.raises(Inconclusive, match="replicasets"):
-        change_rehearsal.rehearse_manifests(cluster=None, rendered=[], base=None, journal=None)
+        change_rehearsal.rehearse_manifests(cluster, rendered=[], base=None, journal=None)

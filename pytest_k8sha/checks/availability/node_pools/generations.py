@@ -73,6 +73,11 @@ def pools(nodes: Iterable[Object]) -> list[Pool]:
     return list(by_name.values())
 
 
+def pool_name(node: Object, keys: Iterable[str]) -> str:
+    """Returns the value of the first of these labels that a node has; empty if it has none."""
+    return next(filter(None, map(labels_of(node).get, keys)), "")
+
+
 def successors(old: Pool, candidates: Sequence[Pool]) -> list[Pool]:
     """Returns the pools that take over from a cordoned one. No object says so, so names and nodes must show it."""
     if not old.is_retired:

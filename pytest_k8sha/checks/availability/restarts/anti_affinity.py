@@ -7,19 +7,24 @@ kept away from the database's nodes, although its own template has no such rule.
 from __future__ import annotations
 
 import math
+from functools import cached_property, partial
 from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes import selectors
-from pytest_k8sha.core.kubernetes.objects import is_being_deleted, labels_of, name_of, value_at
-from pytest_k8sha.core.kubernetes.pod_status import is_terminated
+from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.models.restarts.lookup import Lookup
-from pytest_k8sha.models.scheduler.pod_filters import OtherPods
-from pytest_k8sha.models.workloads import remedies, unmanaged_pods
+from pytest_k8sha.models.scheduler.pod_filters import (
+    anti_affinity_terms,
+    covers_namespace,
+    keeps_its_node,
+)
+from pytest_k8sha.models.workloads import remedies
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.kubernetes.label_index import SelectorIndex
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.models.restarts.next_pods import NextPod
     from pytest_k8sha.models.scheduler.node_filters import NodeNames
@@ -40,16 +45,20 @@ class AntiAffinity:
 
     def __init__(self, inventory: Inventory) -> None:
         self._inventory = inventory
-        self._other_pods = OtherPods(inventory)
-        self._lookup = Lookup(inventory.objects)
+        # Raises `Inconclusive` if the namespaces cannot be read.
+        self._find_namespace = partial(Lookup(inventory.objects).find, "Namespace")
+
+    @cached_property
+    def _terms(self) -> SelectorIndex[tuple[Object, Object]]:
+        return anti_affinity_terms(filter(keeps_its_node, self._inventory.pods))
 
     def obstacles(
         self, pod: NextPod, nodes: NodeNames, priority: float = -math.inf
     ) -> dict[str, Obstacle]:
         """Returns an obstacle for each of the nodes that has one. A pod below ``priority`` can be preempted."""
         by_key: dict[str, dict[str, Obstacle]] = {}
-        for other, term in self._other_pods.terms_against(labels_of(pod.pod)):
-            if not _stays(other) or not self._covers(term, other, pod.namespace):
+        for other, term in self._terms.matching(labels_of(pod.pod)):
+            if not covers_namespace(term, other, pod.namespace, self._find_namespace):
                 continue
             if (other["spec"].get("priority") or 0) < priority:
                 continue
@@ -91,21 +100,6 @@ class AntiAffinity:
             pod.workload, observation, remedy=remedy, code=REPELLED, related=owners
         )
 
-    def _covers(self, term: Object, holder: Object, namespace: str) -> bool:
-        """Whether a term of the pod ``holder`` applies to the pods of a namespace.
-
-        Raises `Inconclusive` if that depends on the labels of a namespace that cannot be read.
-        """
-        names = term.get("namespaces") or []
-        selector = term.get("namespaceSelector")
-        if selector is None:
-            return namespace in (names or [holder["metadata"]["namespace"]])
-        if namespace in names or not selector:  # an empty selector matches all namespaces
-            return True
-
-        labels = labels_of(self._lookup.find("Namespace", namespace) or {})
-        return selectors.selects(selector, labels)
-
     def _owners(self, pods: list[Object]) -> list[ObjectRef]:
         """Returns the workloads of the pods. A pod without one stands for itself."""
         owners = {}
@@ -126,10 +120,3 @@ def later_runs(workload: Workload) -> str:
     if workload.spec.get("concurrencyPolicy") != "Forbid" or has_deadline:
         return ""
     return "; with concurrencyPolicy: Forbid, that Job blocks all later runs"
-
-
-def _stays(pod: Object) -> bool:
-    """Whether a pod keeps its place. One that ends only delays the new pod."""
-    if is_terminated(pod) or is_being_deleted(pod):
-        return False
-    return not unmanaged_pods.runs_to_completion(pod)

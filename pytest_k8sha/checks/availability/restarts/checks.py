@@ -8,7 +8,6 @@ those pods. Nothing is restarted.
 from __future__ import annotations
 
 import os
-import re
 from collections.abc import Callable, Collection, Iterable, Iterator
 from functools import partial
 from pathlib import Path
@@ -37,6 +36,7 @@ from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 from pytest_k8sha.core.kubernetes.versions import server_minor
 from pytest_k8sha.core.model import Impact
+from pytest_k8sha.core.text import plural_of
 from pytest_k8sha.models.admission import webhooks
 from pytest_k8sha.models.restarts.admission import Admission
 from pytest_k8sha.models.restarts.lookup import Lookup
@@ -136,10 +136,8 @@ def list_kind(cluster: Cluster, group: str, kind: str) -> list[Object]:
     """
     source = _source_of_copy(cluster)
     if source:
-        # The copy may not serve the kind, so its plural is derived from its name:
-        # NetworkPolicy becomes networkpolicies, and StorageClass becomes storageclasses.
-        plural = re.sub("y$", "ie", re.sub("s$", "se", kind.lower())) + "s"
-        resource = f"{plural}.{group}".rstrip(".")
+        # The copy may not serve the kind, so its plural is derived from its name.
+        resource = f"{plural_of(kind.lower())}.{group}".rstrip(".")
         reason = source.unread.get(resource) or source.unread.get(f"*.{group}")
         if reason:
             raise Inconclusive(f"they were not copied ({reason})")
@@ -253,7 +251,10 @@ def check_pull_secrets(restarts: Restarts, judge: Judge) -> None:
     it could also come from an earlier version of the service account, a dry run decides. Without
     one, the result is inconclusive.
     """
-    restarts.apply(judge, partial(required_objects.pull_secrets, restarts.admission()))
+    restarts.apply(
+        judge,
+        partial(required_objects.pull_secrets, restarts.admission()),
+    )
 
 
 @check(

@@ -163,7 +163,7 @@ class Placement:
         affinities = []
         for claim in claims:
             volume = self._lookup.volume_of(claim, pod.namespace)
-            affinity = affinity_of(volume, zone_labels=True, nodes=self._filters.nodes.values())
+            affinity = affinity_of(volume, self._filters.nodes.values())
             if affinity:
                 affinities.append(affinity)
         return affinities

@@ -6,13 +6,18 @@ import json
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 from urllib.parse import urlencode, urlsplit
 
 from pytest_k8sha.core import clock, commands
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.kubernetes.containers import all_containers
-from pytest_k8sha.core.kubernetes.image_names import DOCKER_HUB, canonical_registry, split_image
+from pytest_k8sha.core.kubernetes.image_names import (
+    DOCKER_HUB,
+    ImageName,
+    canonical_registry,
+    split_image,
+)
 from pytest_k8sha.core.network import http_request
 from pytest_k8sha.core.wait import parallel_map
 
@@ -36,21 +41,9 @@ _ACCEPT = (
 )
 
 
-class Image(NamedTuple):
-    """The parts of an image name. ``reference`` is the digest, or else the tag."""
-
-    registry: str
-    repository: str
-    reference: str
-
-
-def parse(name: str) -> Image | None:
-    """Split the name of an image as a container runtime does; None if it is invalid."""
-    if not _IMAGE.fullmatch(name):
-        return None
-
-    image = split_image(name)
-    return Image(image.registry, image.path, image.reference)
+def parse(name: str) -> ImageName | None:
+    """Splits the name of an image as a container runtime does; None if it is invalid."""
+    return split_image(name) if _IMAGE.fullmatch(name) else None
 
 
 def read_credentials(path: Path) -> dict[str, str]:
@@ -111,7 +104,7 @@ class Registries:
     def _allows(self, host: str) -> bool:
         return host in self._allowed or ("all" in self._allowed and not _LOOPBACK.fullmatch(host))
 
-    def _answer(self, image: Image) -> bool | str:
+    def _answer(self, image: ImageName) -> bool | str:
         """Whether the image exists, or why that is unknown."""
         if self._deadline.passed:
             return f"the registries took more than {TOTAL_TIMEOUT:g} s"
@@ -128,9 +121,9 @@ class Registries:
             # The message could contain a token.
             return "the registry's response is malformed"
 
-    def _exists(self, image: Image) -> bool:
+    def _exists(self, image: ImageName) -> bool:
         host = f"registry-1.{DOCKER_HUB}" if image.registry == DOCKER_HUB else image.registry
-        url = f"{_scheme(host)}://{host}/v2/{image.repository}/manifests/{image.reference}"
+        url = f"{_scheme(host)}://{host}/v2/{image.path}/manifests/{image.reference}"
         headers = {"Accept": _ACCEPT}
         reply = _send("HEAD", url, headers)
         if reply.status == 401:
@@ -152,7 +145,7 @@ class Registries:
             raise Inconclusive("the response is not a manifest")
         return True
 
-    def _authorize(self, image: Image, challenge: str) -> dict[str, str]:
+    def _authorize(self, image: ImageName, challenge: str) -> dict[str, str]:
         """Returns the header that answers a ``WWW-Authenticate`` challenge. For ``Bearer``, it requests a token."""
         login = self._credentials.get(image.registry)
         basic = {"Authorization": f"Basic {login}"} if login else {}
@@ -168,7 +161,7 @@ class Registries:
             raise Inconclusive(f"its token service is on another host; allow it with {option}")
 
         query = urlencode(
-            {"service": fields.get("service", ""), "scope": f"repository:{image.repository}:pull"}
+            {"service": fields.get("service", ""), "scope": f"repository:{image.path}:pull"}
         )
         url = f"{_scheme(host)}://{host}{realm.path}?{'&'.join(filter(None, [realm.query, query]))}"
         reply = _send("GET", url, basic)
@@ -176,7 +169,7 @@ class Registries:
         body = json.loads(reply.body)
         return {"Authorization": f"Bearer {body.get('token') or body['access_token']}"}
 
-    def _require_success(self, image: Image, reply: http_request.Reply) -> None:
+    def _require_success(self, image: ImageName, reply: http_request.Reply) -> None:
         reason = f"the registry responded with status {reply.status}"
         # Rate limited: the other images of this registry are not requested.
         if reply.status == 429:

@@ -25,6 +25,7 @@ from pytest_k8sha.core.kubernetes import node_affinity, taints
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
+from pytest_k8sha.core.kubernetes.storage import NO_PROVISIONER
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.reason_code import skip_code
 from pytest_k8sha.core.wait import eventually, wait_at_most
@@ -208,7 +209,7 @@ def _choose_node(cluster: Cluster) -> tuple[str, list[Object]]:
 
 def can_mount(volume: Object, node: Object) -> bool:
     """Whether the node matches the nodeAffinity of a PersistentVolume, or else its zone labels."""
-    affinity = affinity_of(volume, zone_labels=True, nodes=[node])
+    affinity = affinity_of(volume, [node])
     return node_affinity.matches(affinity, node)
 
 
@@ -224,7 +225,7 @@ def _start(
     _, name, node = where
     # Static volumes can name a StorageClass that does not exist.
     storage_class = cluster.resource(_STORAGE, "StorageClass").find(name)
-    if storage_class is None or storage_class["provisioner"] == "kubernetes.io/no-provisioner":
+    if storage_class is None or storage_class["provisioner"] == NO_PROVISIONER:
         raise NotEvaluated("it has no provisioner, so the trial cannot get a volume of its own")
 
     with ExitStack() as stack:

@@ -554,8 +554,8 @@ def test_a_private_image_needs_the_credentials_file(tmp_path: Path) -> None:
 
 
 def test_short_image_names_are_completed() -> None:
-    assert registries.parse("nginx")[1:] == ("library/nginx", "latest")
-    assert registries.parse("team/app:1.2")[1:] == ("team/app", "1.2")
+    assert registries.parse("nginx").path == "library/nginx"
+    assert registries.parse("team/app:1.2").reference == "1.2"
     assert registries.parse("example.com/../token") is None
 
 

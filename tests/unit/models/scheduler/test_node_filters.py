@@ -96,9 +96,7 @@ def test_an_inventory_forgets_the_results_when_its_nodes_are_replaced():
 )
 def test_the_labels_of_a_volume_select_nodes_as_in_the_scheduler(of_volume, of_node, expected):
     node = {"metadata": {"name": "n", "labels": of_node}}
-    affinity = volumes.affinity_of(
-        {"metadata": {"labels": of_volume}}, zone_labels=True, nodes=[node]
-    )
+    affinity = volumes.affinity_of({"metadata": {"labels": of_volume}}, [node])
 
     assert node_affinity.matches(affinity, node) is expected
 

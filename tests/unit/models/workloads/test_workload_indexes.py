@@ -1,4 +1,4 @@
-"""The lookup tables that earlier releases offered, and what importing the rules loads."""
+"""Which workloads of an inventory should run, and what importing the rules loads."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.models.workloads.model import Inventory, Workload
 
 
-def test_indexes_have_the_tables_of_earlier_releases() -> None:
+def test_a_workload_wants_the_minimum_of_its_autoscaler_and_none_at_zero() -> None:
     web, idle = (
         Workload(
             {
@@ -24,12 +24,9 @@ def test_indexes_have_the_tables_of_earlier_releases() -> None:
         "metadata": {"name": "web", "namespace": "shop"},
         "spec": {"scaleTargetRef": target, "minReplicas": 3},
     }
-    indexes = Inventory(workloads=[web, idle], autoscalers=[scaler]).indexes
-    assert (indexes.minimums, indexes.scalable, indexes.domains) == (
-        {("Deployment", "shop", "web"): 3},
-        [web],
-        {},
-    )
+    inventory = Inventory(workloads=[web, idle], autoscalers=[scaler])
+    assert inventory.wanted(web) == 3
+    assert inventory.scalable == [web]
 
 
 def test_system_namespaces_are_loaded_on_first_use() -> None:
