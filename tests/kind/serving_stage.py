@@ -27,7 +27,7 @@ from pytest_k8sha.checks.availability.disruptions import (
 )
 from pytest_k8sha.checks.availability.networking import (
     cluster_dns,
-    ingress_controllers,
+    ingress_replica_loss,
     node_network_agents,
     sessions,
 )
@@ -167,16 +167,14 @@ class Stage:
             pytest.skip(f"not run, since {self.lacking[name]}")
 
 
-def _pods(
-    check: str, trial: Callable[..., None], name: str, base: str = "serving", **more: str
-) -> Trial:
+def _pods(check: str, trial: Callable[..., None], base: str = "serving", **more: Any) -> Trial:
     def run(stage: Stage) -> None:
+        inventory = stage.inventory(base, checks=[check])
         trial(
-            stage.cluster,
-            stage.fresh(check),
-            stage.inventory(base, checks=[check]),
-            THRESHOLDS[name],
-            **more,
+            cluster=stage.cluster,
+            current_inventory=inventory,
+            judge=stage.fresh(check),
+            **{"thresholds": THRESHOLDS, **more},
         )
 
     return run
@@ -188,7 +186,7 @@ def _drain(stage: Stage) -> None:
         stage.inventory("serving", checks=["AVL-NOD-003", "AVL-SRV-002"]),
         THRESHOLDS["drain"],
     )
-    draining.judge_drain(stage.fresh("AVL-NOD-003"), drained)
+    draining.check_drain(drained, stage.fresh("AVL-NOD-003"))
     drained.traffic.judge(stage.fresh("AVL-SRV-002"))
 
 
@@ -211,7 +209,7 @@ def _kubelet(stage: Stage) -> None:
         seen = node_loss.kubelet(
             stage.cluster, inventory, THRESHOLDS["kubelet"], node=stage.nodes[LOST]
         )
-    node_loss.judge_names(stage.fresh("AVL-STS-002"), seen)
+    node_loss.check_pod_identity(seen, stage.fresh("AVL-STS-002"))
     node_loss.check_kubelet_loss(without_kubelet=seen, judge=stage.fresh("AVL-SRV-004"))
 
 
@@ -230,7 +228,7 @@ def _zone(stage: Stage) -> None:
 def _webhooks(stage: Stage) -> None:
     check = "AVL-WBH-002"
     spaces = sorted({w.namespace for w in stage.inventory("admission", checks=[check]).workloads})
-    admission.lose_replica(stage.cluster, stage.fresh(check), THRESHOLDS["webhook"], spaces)
+    admission.check_replica_loss(stage.cluster, spaces, THRESHOLDS, stage.fresh(check))
 
 
 def _name_server(stage: Stage) -> None:
@@ -241,9 +239,7 @@ def _name_server(stage: Stage) -> None:
     }
     for name, change in changes.items():
         name_servers.set_up(stage.cluster, manifests.fill(change, {"node": stage.nodes[LOST]}))
-        cluster_dns.lose_node(
-            stage.cluster, stage.fresh(f"{check} {name}"), THRESHOLDS["names-node"]
-        )
+        cluster_dns.check_node_loss(stage.cluster, THRESHOLDS, stage.fresh(f"{check} {name}"))
 
 
 def _claims(stage: Stage) -> None:
@@ -263,8 +259,8 @@ def _claims(stage: Stage) -> None:
     overlays = [o for mutant in _of("AVL-VOL-001") for o in mutant.overlay]
     try:
         stage.cluster.apply(overlays)
-        volume_provisioning.judge_classes(
-            stage.cluster, stage.fresh("AVL-VOL-001"), space, THRESHOLDS["storage"]
+        volume_provisioning.check_claims(
+            stage.cluster, space, THRESHOLDS, stage.fresh("AVL-VOL-001")
         )
     finally:
         for one in overlays:
@@ -274,10 +270,10 @@ def _claims(stage: Stage) -> None:
 
 def _agents(stage: Stage) -> None:
     """Once as they are, once with each mutant of their DaemonSet, where this cluster has that one."""
-    check, threshold = "AVL-NET-001", THRESHOLDS["agents"]
+    check = "AVL-NET-001"
     space = stage.cluster.create_namespace("agents")
     good = stage.fresh(f"{check} {SHOP}-agents")
-    node_network_agents.check_agent_replacement(stage.cluster, good, space, threshold)
+    node_network_agents.check_network_agents(stage.cluster, space, THRESHOLDS, good)
     assert [row["were"] for row in good.tables["agents that were taken away"]] == [
         "killed",
         "replaced",
@@ -288,8 +284,8 @@ def _agents(stage: Stage) -> None:
             stage.lacking[mutant.name] = f"the network of this cluster is not {change.name}"
             continue
         with _changed(stage.cluster, mutant):
-            node_network_agents.check_agent_replacement(
-                stage.cluster, stage.fresh(f"{check} {mutant.name}"), space, threshold
+            node_network_agents.check_network_agents(
+                stage.cluster, space, THRESHOLDS, stage.fresh(f"{check} {mutant.name}")
             )
     stage.cluster.delete_namespace(space, wait=False)
 
@@ -319,20 +315,23 @@ def _changed(cluster: Cluster, mutant: Mutant) -> Iterator[None]:
 def _scaling(stage: Stage) -> None:
     """Each by itself: the good one need not wait until a broken one is too old to be called young. At last without a
     metrics server."""
-    check, threshold, cluster = "AVL-HPA-002", THRESHOLDS["scale"], stage.cluster
+    check, cluster = "AVL-HPA-002", stage.cluster
     down = next(m.name for m in _of(check) if m.cluster)
     _awake(cluster, f"{SHOP}-scaling", active=True)
     for space in (f"{SHOP}-scaling", *(m.name for m in _of(check) if m.name != down)):
-        scaling.scale(
-            cluster, stage.fresh(f"{check} {space}"), serving_rig.whole(cluster, [space]), threshold
+        scaling.check_autoscaling(
+            cluster,
+            serving_rig.whole(cluster, [space]),
+            THRESHOLDS,
+            stage.fresh(f"{check} {space}"),
         )
     cluster.resource("apps/v1", "Deployment").patch(
         "metrics-server", {"spec": {"replicas": 0}}, "kube-system"
     )
     try:
         _awake(cluster, down, active=False)
-        scaling.scale(
-            cluster, stage.fresh(f"{check} {down}"), serving_rig.whole(cluster, [down]), threshold
+        scaling.check_autoscaling(
+            cluster, serving_rig.whole(cluster, [down]), THRESHOLDS, stage.fresh(f"{check} {down}")
         )
     finally:  # namespaces stay for as long as there is an API that nobody answers for
         cluster.resource("apiregistration.k8s.io/v1", "APIService").delete("v1beta1.metrics.k8s.io")
@@ -371,18 +370,27 @@ def _of(check: str) -> list[Mutant]:
 
 
 TRIALS: dict[str, Trial] = {
-    "AVL-SRV-006": _pods("AVL-SRV-006", sessions.delete_session_pods, "sessions", "sessions"),
+    "AVL-SRV-006": _pods("AVL-SRV-006", sessions.check_session_affinity, "sessions"),
     "AVL-VOL-002": _pods(
-        "AVL-VOL-002", data_persistence.check_data_after_restart, "delete", "stateful-set"
+        "AVL-VOL-002",
+        data_persistence.check_data_persistence,
+        "stateful-set",
+        thresholds={"storage": THRESHOLDS["delete"]},
     ),
-    "AVL-ING-001": _pods("AVL-ING-001", ingress_controllers.lose_replica, "ingress", "ingress"),
+    "AVL-ING-001": _pods(
+        "AVL-ING-001",
+        ingress_replica_loss.check_replica_loss,
+        "ingress",
+        ingress_finders=[],
+        namespaces=[f"{SHOP}-ingress"],
+    ),
     "AVL-WBH-002": _webhooks,
-    "AVL-SLO-002": _pods("AVL-SLO-002", baseline.probe_services, "calm"),
-    "AVL-SRV-001": _pods("AVL-SRV-001", rolling_update.update, "update"),
-    "AVL-IMG-002": _pods("AVL-IMG-002", rolling_update.roll_out_unpullable_image, "image"),
-    "AVL-SRV-003": _pods("AVL-SRV-003", pod_loss.remove, "delete"),
-    "AVL-SRV-005": _pods("AVL-SRV-005", pod_loss.remove, "kill", action="container-kill"),
-    "AVL-PRB-003": _pods("AVL-PRB-003", pod_loss.unready, "unready"),
+    "AVL-SLO-002": _pods("AVL-SLO-002", baseline.check_services),
+    "AVL-SRV-001": _pods("AVL-SRV-001", rolling_update.check_rollout),
+    "AVL-IMG-002": _pods("AVL-IMG-002", rolling_update.check_unpullable_image),
+    "AVL-SRV-003": _pods("AVL-SRV-003", pod_loss.check_pod_deletion),
+    "AVL-SRV-005": _pods("AVL-SRV-005", pod_loss.check_container_kill),
+    "AVL-PRB-003": _pods("AVL-PRB-003", pod_loss.check_unresponsive_pod),
     "AVL-VOL-001": _claims,
     "AVL-HPA-002": _scaling,
     "AVL-NET-001": _agents,

@@ -10,6 +10,7 @@ from pytest_k8sha.clusters.providers.twin.resources import BUILT_IN_GROUPS
 from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.kubernetes.objects import labels_of, value_at
 from pytest_k8sha.core.kubernetes.pod_templates import template_of
+from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.lint.containers import servers
 from pytest_k8sha.lint.engine.finding import severity_of, source_of
 from pytest_k8sha.lint.live.objects import LiveObjects, as_finding, cause_code
@@ -145,6 +146,6 @@ def _has_cluster_ip(live: LiveObjects, workload: Object) -> bool:
     for service in services.values():
         selector = value_at(service, "spec.selector")
         is_headless = value_at(service, "spec.clusterIP") == "None"
-        if selector and not is_headless and selector.items() <= labels.items():
+        if not is_headless and covers(selector, labels):
             return True
     return False

@@ -299,7 +299,7 @@ class TestLeaderLeases:
 
 def dry_run_evictions(cluster, workloads):
     judge = Judge()
-    eviction.rehearse(cluster, judge, workloads)
+    eviction.check_evictions(cluster, workloads, judge)
     return judge
 
 
@@ -447,7 +447,7 @@ def node_loss(request, ha_cluster):
 
     judge = Judge()
     with temporary_namespace(ha_cluster) as namespace:
-        pod_rescheduling.lose(ha_cluster, judge, namespace, shop, node, limit)
+        pod_rescheduling.Rescheduling(ha_cluster, namespace, shop, {node: judge}, limit).run()
     return SimpleNamespace(judge=judge, node_name=node.name, limit=limit, expected=expected)
 
 
@@ -487,7 +487,9 @@ class TestWhileAnotherExperimentHoldsTheLock:
 
         with temporary_namespace(ha_cluster) as namespace, ClusterLock(ha_cluster, "another", 60.0):
             with pytest.raises(Locked, match="another"):
-                pod_rescheduling.lose(ha_cluster, Judge(), namespace, shop, node, 120.0)
+                pod_rescheduling.Rescheduling(
+                    ha_cluster, namespace, shop, {node: Judge()}, 120.0
+                ).run()
 
     def test_no_leader_is_killed(self, ha_cluster):
         judge = Judge()

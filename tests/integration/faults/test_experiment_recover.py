@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING
 import pytest
 
 from pytest_k8sha.api.cluster import Cluster
-from pytest_k8sha.checks.availability.disruptions.node_loss import OUT_OF_SERVICE
 from pytest_k8sha.checks.availability.disruptions.rollouts import STAMP
 from pytest_k8sha.clusters.cleanup import recover
 from pytest_k8sha.clusters.providers.local.control import Control
@@ -20,7 +19,7 @@ from pytest_k8sha.core.model import Run
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.experiments.faults import lock
+from pytest_k8sha.experiments.faults import lock, out_of_service
 from pytest_k8sha.experiments.faults.engines.control_plane import steady
 from pytest_k8sha.experiments.probes.cluster_health import canary
 from pytest_k8sha.experiments.undo_handlers import WAYS
@@ -70,10 +69,9 @@ CASES = [
 WORKLOADS = f"""{HEAD}
 import signal
 from dataclasses import asdict
-from types import SimpleNamespace
 from pytest_k8sha.experiments.faults.engines.nodes import NodesEngine
 from pytest_k8sha.experiments.writes import marker_files
-from pytest_k8sha.checks.availability.disruptions import node_loss
+from pytest_k8sha.experiments.faults import out_of_service
 from pytest_k8sha.experiments.probes.cluster_health.state_recorder import StateRecorder
 from pytest_k8sha.checks.availability.disruptions.rolling_update import RolloutManager
 from pytest_k8sha.clusters.cleanup.undo_names import MARK
@@ -90,7 +88,7 @@ drain = experiment_spec(
 with StateRecorder(cluster) as film, RolloutManager(cluster, [web], seconds=300) as updates:
     updates.restart(film)
     with Experiment(cluster, drain, NodesEngine(cluster, partly=True), within=updates._lock).running():
-        with node_loss._tainted_out_of_service(cluster, SimpleNamespace(node=node)):
+        with out_of_service.tainted(cluster, node):
             undo.begin(cluster, "the data of web", undo_spec=mark)
             print("all made", flush=True)
             signal.pause()
@@ -195,7 +193,7 @@ def test_a_driver_killed_in_a_trial_of_workloads_leaves_nothing(
         notes = cluster.resource("apps/v1", "Deployment").get("web", space)["spec"]["template"][
             "metadata"
         ]
-        lost = any(taint["key"] == OUT_OF_SERVICE["key"] for taint in spec.get("taints") or [])
+        lost = any(taint["key"] == out_of_service.KEY for taint in spec.get("taints") or [])
         return [bool(spec.get("unschedulable")), lost, STAMP in (notes.get("annotations") or {})]
 
     assert hurt() == [True, True, True]
@@ -203,7 +201,12 @@ def test_a_driver_killed_in_a_trial_of_workloads_leaves_nothing(
     assert hurt() == [False, False, False]
     undone = [
         f"fault on {on} of cluster three"
-        for on in (f"Node {node}", f"Deployment {space}/web", "the data of web")
+        for on in (
+            f"Node {node}",
+            f"taint {out_of_service.KEY} of node {node}",
+            f"Deployment {space}/web",
+            "the data of web",
+        )
     ]
     assert set(undone) <= set(removed)
     cluster.delete_namespace(space, wait=False)

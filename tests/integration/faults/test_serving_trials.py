@@ -266,7 +266,7 @@ def blocked_drain(cluster):
             pods.patch("terminating", {"metadata": {"finalizers": None}}, prod)
 
     assert drain.node == node
-    draining.judge_drain(judge, drain)
+    draining.check_drain(drain, judge)
     findings = {finding.subject: finding for finding in judge.findings}
     return SimpleNamespace(namespace=prod, findings=findings, unmanaged_pod=unmanaged_pod)
 
@@ -277,7 +277,7 @@ class TestDrain:
         judge = Judge()
 
         drain = draining.drain(cluster, read_inventory(cluster, [staging]), THRESHOLD)
-        draining.judge_drain(judge, drain)
+        draining.check_drain(drain, judge)
 
         assert judge.conclude()[0] is Verdict.PASSED, judge.findings
         wait_for_ready_pods(cluster, namespaces, count=4)

@@ -157,8 +157,8 @@ def test_the_suite_names_each_blocking_budget(lab: Lab) -> None:
     deadline, judge = clock.Deadline(30), Judge()
     lab.cluster.snapshot.forget()
     workloads = inventory.read(lab.cluster, list(BLOCKING))
-    draining.judge_drain(
-        judge, draining.drain(lab.cluster, workloads, traffic_thresholds.DEFAULTS["drain"])
+    draining.check_drain(
+        draining.drain(lab.cluster, workloads, traffic_thresholds.DEFAULTS["drain"]), judge
     )
     failures = {f.subject: f.seen for f in judge.findings if f.code == "eviction-blocked"}
     assert not deadline.passed

@@ -18,6 +18,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.experiments.faults.stopped_containers import SUFFIX
+from pytest_k8sha.experiments.probes import traffic_thresholds
 from pytest_k8sha.results import load
 from pytest_k8sha.systems.calico import SYSTEM, checks
 from tests import detection
@@ -30,7 +31,7 @@ from tests.kind.serving_rig import format_findings, verdict
 from tests.matrix import Matrix
 
 MUTANTS = mutants.of_system(SYSTEM)
-MUTANT_LIMIT = 60.0
+THRESHOLDS = traffic_thresholds.read(["network within 60s"])
 
 
 @pytest.fixture
@@ -108,8 +109,8 @@ def test_agents_that_reach_only_one_replica(
     with closed_port(engine, calico_name, mutant.cluster["closed_port"]):
         checks.check_status(cluster, state)
         network_replicas.check_replicas(cluster, state)
-        network_replica_loss.lose_replicas(
-            cluster, judge, cluster.create_namespace("calico"), MUTANT_LIMIT
+        network_replica_loss.check_replica_loss(
+            cluster, cluster.create_namespace("calico"), THRESHOLDS, judge
         )
     print(format_findings(judge.findings), *judge.measures, sep="\n")  # noqa: T201 - the figures
     matrix.put("AVL-CNI-001", f"network-trials/{mutant.name}", verdict(judge.findings))
@@ -163,7 +164,7 @@ def test_read_only_checks_find_one_replica_that_no_agent_can_reach(
             "--for=condition=Initialized",
             "--timeout=120s",
         )
-        clock.pause(MUTANT_LIMIT / 2)  # a healthy agent is ready by then
+        clock.pause(THRESHOLDS["network"].within / 2)  # a healthy agent is ready by then
         await_codes(cluster, checks.check_status, ["agent-not-ready"])
     finally:
         configure(2, "calico-typha")

@@ -15,6 +15,7 @@ from pytest_k8sha.checks.availability.networking import network_replica_loss
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.experiments.faults.stopped_containers import SUFFIX
+from pytest_k8sha.experiments.probes import traffic_thresholds
 from pytest_k8sha.results import load
 from pytest_k8sha.systems.cilium.network_components import LEASE
 from tests import detection
@@ -29,7 +30,7 @@ MUTANTS = {
     mutant.checks[0]: mutant
     for mutant in mutants.load([bundled("fixtures", "mutants", "network-components")]).values()
 }
-MUTANT_LIMIT = 30.0
+THRESHOLDS = traffic_thresholds.read(["network within 30s"])
 
 
 @pytest.fixture
@@ -112,8 +113,8 @@ def test_an_operator_that_never_takes_over(
 ) -> None:
     judge = Judge()
     with mutated(cluster, cilium_name, "AVL-CNI-001", restart_operator=True):
-        network_replica_loss.lose_replicas(
-            cluster, judge, cluster.create_namespace("cilium"), MUTANT_LIMIT
+        network_replica_loss.check_replica_loss(
+            cluster, cluster.create_namespace("cilium"), THRESHOLDS, judge
         )
     assert_detected("AVL-CNI-001", judge, matrix)
 
@@ -123,5 +124,5 @@ def test_a_relay_that_cannot_find_its_peers(
 ) -> None:
     judge = Judge()
     with mutated(cluster, cilium_name, "AVL-CNI-002"):
-        network_replica_loss.lose_relays(cluster, judge, MUTANT_LIMIT)
+        network_replica_loss.check_relay_loss(cluster, THRESHOLDS, judge)
     assert_detected("AVL-CNI-002", judge, matrix)

@@ -267,8 +267,8 @@ class TestClients:
     @pytest.mark.usefixtures("client")
     def test_a_wrong_password_is_inconclusive_and_not_shown(self, mixed: PodDatabase) -> None:
         judge, wrong = Judge(), Login(password_file="/etc/secret/keyfile")
-        database_replication.follow(
-            judge, [replace(mixed, login=wrong, only=frozenset({"orders-0"}))]
+        database_replication.check_replication(
+            [replace(mixed, login=wrong, only=frozenset({"orders-0"}))], judge
         )
         findings = serving_rig.format_findings(judge.findings)
         assert judge.conclude()[0] is Verdict.INCONCLUSIVE

@@ -175,7 +175,7 @@ def test_a_delayed_replica_is_no_fault(trials: Trials) -> None:
         )
 
     delay(3600)
-    database_replication.follow(judge, [database(trials, REPLICAS)])
+    database_replication.check_replication([database(trials, REPLICAS)], judge)
     delay(0)
     assert verdict(judge.findings) == "passed", format_findings(judge.findings)
     assert "orders-2 is delayed on purpose" in format_findings(judge.findings)
@@ -221,8 +221,8 @@ def test_several_primaries_of_one_group_are_no_split_brain(trials: Trials) -> No
 @pytest.mark.parametrize("setup", [REPLICAS, GALERA], ids=lambda setup: setup.name)
 def test_a_wrong_password_is_inconclusive(setup: Mutant, trials: Trials) -> None:
     judge = Judge(rule="AVL-DBS-001")
-    database_replication.follow(
-        judge, [replace(database(trials, setup), login=Login(password_env="DOMAIN"))]
+    database_replication.check_replication(
+        [replace(database(trials, setup), login=Login(password_env="DOMAIN"))], judge
     )
     text = format_findings(judge.findings)
     assert verdict(judge.findings) == "inconclusive"

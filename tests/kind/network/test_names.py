@@ -25,8 +25,8 @@ MUTANTS = {
 }
 TRIALS: dict[str, Callable[[Cluster, Judge], None]] = {  # a node is lost in test_serving.py
     "AVL-DNS-001": cluster_dns.judge_places,
-    "AVL-DNS-002": lambda cluster, judge: cluster_dns.lose_pod(
-        cluster, judge, traffic_thresholds.DEFAULTS["names"]
+    "AVL-DNS-002": lambda cluster, judge: cluster_dns.check_pod_loss(
+        cluster, traffic_thresholds.DEFAULTS, judge
     ),
 }
 

@@ -140,7 +140,7 @@ def test_network_agents_are_tested_from_pods(cluster, space):
     """Only the established connection cannot be measured."""
     judge = Judge()
 
-    node_network_agents.check_agent_replacement(cluster, judge, space, THRESHOLDS["agents"])
+    node_network_agents.check_network_agents(cluster, space, THRESHOLDS, judge)
 
     verdicts = [str(finding.verdict) for finding in judge.findings]
     (policy,) = (finding for finding in judge.findings if "NetworkPolicy" in finding.subject)

@@ -193,8 +193,8 @@ class TestFaults:
     def test_a_wrong_password_is_inconclusive(self, trials: Trials) -> None:
         """The variable that the plan names holds something else, and neither value appears in the finding."""
         judge = Judge(rule="AVL-DBS-001")
-        database_replication.follow(
-            judge, [replace(database(trials, STREAMING), login=Login(password_env="PGDATA"))]
+        database_replication.check_replication(
+            [replace(database(trials, STREAMING), login=Login(password_env="PGDATA"))], judge
         )
         text = format_findings(judge.findings)
         assert verdict(judge.findings) == "inconclusive"
@@ -208,7 +208,7 @@ class TestFaults:
         assert primary_of(found) == "orders-0"
         with found.sql("orders-1") as sql:
             sql("SELECT pg_wal_replay_pause()")
-            database_replication.follow(judge, [found])
+            database_replication.check_replication([found], judge)
             sql("SELECT pg_wal_replay_resume()")
         assert detection.codes(judge) == ["replication-lag"]
         assert all(value in format_findings(judge.findings) for value in ("orders-1", "paused"))
@@ -222,7 +222,7 @@ class TestFaults:
         eventually(
             lambda: database(trials, STREAMING).delayed, what="the delay is in effect", timeout=30
         )
-        database_replication.follow(judge, [database(trials, STREAMING)])
+        database_replication.check_replication([database(trials, STREAMING)], judge)
         assert verdict(judge.findings) == "passed", format_findings(judge.findings)
         assert "orders-2 is delayed on purpose" in format_findings(judge.findings)
 
@@ -264,7 +264,7 @@ def test_a_database_that_cannot_be_queried_is_not_judged(
             three_nodes, space, images.shell, ["3600"], command=["sleep"], labels=labels
         )
         (bare,) = database_replication.found(three_nodes, [space])
-        database_replication.follow(judge, [bare])
+        database_replication.check_replication([bare], judge)
     finally:
         three_nodes.delete_namespace(space, wait=False)
     assert format_findings(judge.findings).startswith(

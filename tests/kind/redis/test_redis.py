@@ -201,8 +201,8 @@ def test_no_key_is_left(setup: Mutant, trials: Trials) -> None:
 @pytest.mark.parametrize("setup", [SENTINEL, CLUSTER], ids=lambda setup: setup.name)
 def test_a_wrong_password_is_inconclusive(setup: Mutant, trials: Trials) -> None:
     judge = Judge(rule="AVL-DBS-001")
-    database_replication.follow(
-        judge, [replace(database(trials, setup), login=Login(password_env="PATH"))]
+    database_replication.check_replication(
+        [replace(database(trials, setup), login=Login(password_env="PATH"))], judge
     )
     text = format_findings(judge.findings)
     assert verdict(judge.findings) == "inconclusive"

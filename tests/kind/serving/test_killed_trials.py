@@ -42,7 +42,7 @@ WEBHOOK = f"""{HEAD}
 from pytest_k8sha.checks.availability.control_plane import admission
 from tests.kind.serving_stage import THRESHOLDS
 judge = Judge()
-admission.lose_replica(cluster, judge, THRESHOLDS["webhook"], [space])
+admission.check_replica_loss(cluster, [space], THRESHOLDS, judge)
 print([f"{{f.subject}}: {{f.seen}}" for f in judge.findings])
 """
 
@@ -51,7 +51,7 @@ from pytest_k8sha.checks.availability.disruptions import rolling_update
 from pytest_k8sha.models.workloads.inventory import read
 from tests.kind.serving_stage import THRESHOLDS
 judge = Judge()
-rolling_update.roll_out_unpullable_image(cluster, judge, read(cluster, [space]), THRESHOLDS["image"])
+rolling_update.check_unpullable_image(cluster, read(cluster, [space]), THRESHOLDS, judge)
 print([f"{{f.subject}}: {{f.seen}}" for f in judge.findings])
 """
 

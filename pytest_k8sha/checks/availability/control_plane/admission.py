@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.discovery import Kind
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge
-    from pytest_k8sha.experiments.probes.traffic_thresholds import Thresholds, TrialThreshold
+    from pytest_k8sha.experiments.probes.traffic_thresholds import Thresholds
     from pytest_k8sha.models.admission.webhooks import Hook
 
 RATE = 5.0
@@ -157,21 +157,11 @@ def check_replica_loss(
       webhook, or by another webhook that has only one pod.
     - A webhook whose rules match no existing object, or only new Secrets, is inconclusive.
     """
-    lose_replica(cluster, judge, thresholds["webhook"], namespaces)
-
-
-def lose_replica(
-    cluster: Cluster, judge: Judge, threshold: TrialThreshold, namespaces: Iterable[str] = ()
-) -> None:
-    """Gracefully deletes the pods behind each webhook's Service in turn, while writes call the webhook.
-
-    All webhooks of a Service share its pods, so one webhook per Service is tested. Raises `NotEvaluated` if no webhook
-    is backed by a Service.
-    """
     cluster.snapshot.forget()
     hooks = webhooks.read(cluster, namespaces)
     single_replica = [hook for hook in hooks if hook.fails and len(hook.ready) < 2]
     probes = []
+    # All webhooks of a Service share its pods, so one of them is tested.
     for service_key in dict.fromkeys(hook.place for hook in hooks):
         service_hooks = sorted(
             (hook for hook in hooks if hook.place == service_key), key=lambda hook: not hook.fails
@@ -189,7 +179,11 @@ def lose_replica(
             judge.inconclusive(service_hooks[0], reason)
 
     lose_replicas(
-        cluster, judge, probes, threshold, ReplicaFault("webhook", "delete", OBSERVE_SECONDS)
+        cluster,
+        judge,
+        probes,
+        thresholds["webhook"],
+        ReplicaFault("webhook", "delete", OBSERVE_SECONDS),
     )
 
 

@@ -94,10 +94,9 @@ def api_servers(loss_measurement: LossMeasurement) -> None:
     actions = ("kill", "freeze", "cut" if can_cut_links else "stop")
     losses = [(member, actions[member % len(actions)]) for member in range(count)]
     losses.append((0, "restart"))
-    with loss_measurement.watched("api", "API while an API server is lost", "kube-apiserver") as (
-        probe,
-        _,
-    ):
+    with loss_measurement.watched(
+        "api", "API while an API server is lost", "kube-apiserver"
+    ) as probe:
         for member, action in losses:
             spec = {"component": "kube-apiserver", "numbers": [member]}
             name = f"api-{member}-{action}"
@@ -140,10 +139,9 @@ def store_members(loss_measurement: LossMeasurement) -> None:
     if tolerated > 1:
         losses.append((f"{tolerated}-at-once", "kill", {}))
 
-    with loss_measurement.watched("writes", "writes while a member of etcd is lost", "etcd") as (
-        probe,
-        _,
-    ):
+    with loss_measurement.watched(
+        "writes", "writes while a member of etcd is lost", "etcd"
+    ) as probe:
         for name, action, which in losses:
             spec = {"component": "etcd", "count": 1 if which else tolerated, **which}
             experiment = loss_measurement.experiment(
@@ -176,10 +174,9 @@ def cut_off(loss_measurement: LossMeasurement) -> None:
     cluster = loss_measurement.cluster
     judge = loss_measurement.judge
     spec = {"component": "etcd", "which": "leader"}
-    with loss_measurement.watched("writes", "writes while a member of etcd is cut off", "etcd") as (
-        probe,
-        _,
-    ):
+    with loss_measurement.watched(
+        "writes", "writes while a member of etcd is cut off", "etcd"
+    ) as probe:
         experiment = loss_measurement.experiment(
             "etcd-alone", "cut", members=spec, blastRadius="50%"
         )

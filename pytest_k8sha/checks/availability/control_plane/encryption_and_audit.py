@@ -59,16 +59,7 @@ def check_encryption(cluster: Cluster, namespace: str, judge: Judge) -> None:
     """The check creates a Secret through each API server, and reads its raw value from each etcd
     member. The value must begin with `k8s:enc:` and must not contain the plain text.
     """
-    encryption(cluster, judge, namespace)
-
-
-def encryption(cluster: Cluster, judge: Judge, namespace: str) -> None:
-    """Creates a Secret through each API server, since each has its own configuration, and reads the raw value from each
-    member of etcd.
-
-    Control: the API returns the Secret, so it is stored, and etcd returns a raw value.
-    """
-    for endpoint in control_plane.endpoints(cluster):
+    for endpoint in control_plane.endpoints(cluster):  # each has its own configuration
         secret = nonce("plain")
         name = nonce("k8sha-secret")
         cluster.run.secrets.add(secret)
@@ -160,14 +151,6 @@ def _judge_value_in_etcd(
 def check_audit_log(cluster: Cluster, namespace: str, judge: Judge) -> None:
     """The check requests a unique name from each API server, and waits for that name to appear in the
     audit log.
-    """
-    audit(cluster, judge, namespace)
-
-
-def audit(cluster: Cluster, judge: Judge, namespace: str) -> None:
-    """Sends each API server a request with a unique name, and waits for its entry in the audit log.
-
-    Control: the API server answered the request with 404.
     """
     all_logs = cluster.provider.logs(cluster.state)
     logs = [path for name, path in all_logs.items() if name.startswith("audit-")]

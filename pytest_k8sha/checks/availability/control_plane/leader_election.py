@@ -16,6 +16,7 @@ from pytest_k8sha.core.errors import Inconclusive, RequestError, WaitTimeout
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.kubernetes.flags import boolean_flag, command_line
 from pytest_k8sha.core.kubernetes.leases import age
+from pytest_k8sha.core.kubernetes.objects import labels_of
 from pytest_k8sha.core.kubernetes.owners import is_mirror_pod
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.wait import eventually, wait_at_most
@@ -155,7 +156,11 @@ def check_leaders_elected(cluster: Cluster, judge: Judge) -> None:
     service = managed_control_plane.find(cluster)
     leases, now = renewed_leases(cluster)
 
-    is_alone = _has_one_server(cluster)
+    is_alone = False
+    with suppress(RequestError):  # without the nodes, the stricter rule applies
+        nodes = cluster.snapshot.current("v1", "Node")
+        is_alone = sum(map(node_roles.runs_api_server, nodes)) == 1
+
     for name in [name for name, lease in leases.items() if lease is None and is_alone]:
         reason = "it has no Lease, and needs none on the only control plane node"
         judge.not_applicable(ObjectRef.for_name(name), reason)
@@ -169,19 +174,11 @@ def check_leaders_elected(cluster: Cluster, judge: Judge) -> None:
         judge_flags(judge, filter(is_mirror_pod, pods))
 
 
-def _has_one_server(cluster: Cluster) -> bool:
-    with suppress(RequestError):  # without the nodes, the stricter rule applies
-        nodes = cluster.snapshot.current("v1", "Node")
-        return sum(map(node_roles.runs_api_server, nodes)) == 1
-    return False
-
-
 def judge_flags(judge: Judge, pods: Iterable[Mapping[str, Any]]) -> None:
     """Reports each static control-plane pod whose flags disable leader election. The Lease does not reveal such an
     instance as long as the others renew it."""
     for pod in pods:
-        labels = pod["metadata"].get("labels") or {}
-        component = node_roles.component_of(pod) or labels.get("component")
+        component = node_roles.component_of(pod) or labels_of(pod).get("component")
         arguments = [
             word for container in pod["spec"]["containers"] for word in command_line(container)
         ]
@@ -233,9 +230,7 @@ def renewed_leases(cluster: Cluster) -> tuple[dict[str, dict[str, Any] | None], 
 
     def renewed(latest: tuple[dict[str, dict[str, Any] | None], float]) -> bool:
         leases, now = latest
-        leading = [
-            lease for lease in leases.values() if lease and lease["spec"].get("holderIdentity")
-        ]
+        leading = [lease for lease in leases.values() if lease and _holder(lease)]
         return all(
             (age(lease, now) or 0.0) <= int(lease["spec"].get("leaseDurationSeconds") or 0)
             for lease in leading

@@ -59,7 +59,7 @@ class LossMeasurement:
         return Experiment(self.cluster, manifest, engine_for(self.cluster, manifest), within=within)
 
     @contextmanager
-    def watched(self, goal: str, subject: str, name: str = "") -> Iterator[tuple[Probe, Ledger]]:
+    def watched(self, goal: str, subject: str, name: str = "") -> Iterator[Probe]:
         """Runs a probe and a ledger during the block, then checks the longest downtime against the time limit, and
         verifies the ledger.
 
@@ -80,7 +80,7 @@ class LossMeasurement:
             )
             try:
                 with measurement.writing(ledger, store, rate=RATE):
-                    yield probe, ledger
+                    yield probe
             except K8shaError as error:
                 deferred_error = error
             measurement.await_recovery(60.0)

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.probes.availability import Probe
-    from pytest_k8sha.experiments.probes.traffic_thresholds import Thresholds, TrialThreshold
+    from pytest_k8sha.experiments.probes.traffic_thresholds import Thresholds
     from pytest_k8sha.models.routes.service_frontends import ServiceFrontend
 
 MIN_REQUESTS = 110
@@ -80,26 +80,18 @@ def check_services(
     above the baseline (Fisher's exact test, p < 0.001). With 30 requests, an error rate of a few
     percent often goes unnoticed.
     """
-    probe_services(cluster, judge, current_inventory, thresholds["calm"])
-
-
-def probe_services(
-    cluster: Cluster, judge: Judge, inventory: Inventory, threshold: TrialThreshold
-) -> None:
-    """Sends requests to all Services concurrently until there are enough samples for a verdict, for at most
-    ``threshold.within`` seconds.
-
-    Raises `NotEvaluated` if there is no Service.
-    """
-    if not inventory.services:
+    threshold = thresholds["calm"]
+    if not current_inventory.services:
         raise NotEvaluated("there is no Service to probe", remedy=NAME_NAMESPACES)
 
-    active = [workload for workload in inventory.workloads if inventory.wanted(workload)]
+    active = [
+        workload for workload in current_inventory.workloads if current_inventory.wanted(workload)
+    ]
     frontends = {}
     for workload in active:
-        for frontend in service_frontends.of(inventory, workload):
+        for frontend in service_frontends.of(current_inventory, workload):
             frontends[str(frontend)] = without_affinity(frontend)
-    for service in inventory.services:
+    for service in current_inventory.services:
         if subject(service) not in frontends:
             judge.skipped(service, NOT_PROBED)
 

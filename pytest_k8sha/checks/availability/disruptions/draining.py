@@ -98,13 +98,7 @@ def check_cordon(
     which must be scheduled elsewhere. This detects policies that add tolerations, and so send pods
     to nodes that are being drained. It also works on simulated nodes.
     """
-    cordon(cluster, judge, namespace, current_inventory)
-
-
-def cordon(cluster: Cluster, judge: Judge, namespace: str, inventory: Inventory) -> None:
-    """Checks that the scheduler places no new pod on a cordoned node. Creates two pods that prefer the node in the
-    run's ``namespace``: one before the cordon, as the positive control, and one during it."""
-    node = choose_worker(inventory)
+    node = choose_worker(current_inventory)
     before = canary.placed(cluster, namespace, "before", near=node)
     control = f"a pod that prefers {node} is placed there before the cordon, not on {before}"
     if not judge.control(before == node, control):
@@ -183,8 +177,7 @@ def drain(cluster: Cluster, inventory: Inventory, threshold: TrialThreshold) -> 
 
             # Read before the uncordon, after which pending pods can be scheduled on the node.
             for workload, _ in affected:
-                troubles = {pod.trouble for pod in recorder.last.of(workload) if pod.trouble}
-                result.reasons[str(workload)] = "; ".join(sorted(troubles))
+                result.reasons[str(workload)] = recorder.last.troubles(workload)
 
         result.blocked = dict(engine.blocked)
         result.evicted = dict(engine.evicted)
@@ -200,7 +193,7 @@ def drain(cluster: Cluster, inventory: Inventory, threshold: TrialThreshold) -> 
         for pod in engine.evicted:
             result.ended[pod] = recorder.moment(partial(_is_gone, pod.uid), since=result.began)
         for workload, names in affected:
-            moved = recorder.moment(partial(_has_left, node, workload), since=result.began)
+            moved = recorder.moment(partial(has_left, node, workload), since=result.began)
             result.moved.append((workload, names, moved))
 
     return result
@@ -236,7 +229,7 @@ def _await_move(
     def has_moved(state: ClusterState) -> bool:
         if not evicted_uids.isdisjoint(state.pods):
             return False
-        return all(_has_left(result.node, workload, state) for workload in workloads)
+        return all(has_left(result.node, workload, state) for workload in workloads)
 
     remaining = result.threshold.within - (clock.now() - result.began)
     recorder.until(
@@ -246,13 +239,13 @@ def _await_move(
     )
 
 
-def _is_gone(uid: str, state: ClusterState) -> bool:
-    return uid not in state.pods
-
-
-def _has_left(node: str, workload: Workload, state: ClusterState) -> bool:
+def has_left(node: str, workload: Workload, state: ClusterState) -> bool:
     """Returns whether all replicas of the workload are ready on other nodes."""
     return sum(pod.node != node for pod in state.ready(workload)) >= workload.replicas
+
+
+def _is_gone(uid: str, state: ClusterState) -> bool:
+    return uid not in state.pods
 
 
 @check(
@@ -297,11 +290,6 @@ def check_drain(drained: DrainResult, judge: Judge) -> None:
     An experiment whose drain is still waiting for a replacement pod, or finds no pod to evict, is
     inconclusive.
     """
-    judge_drain(judge, drained)
-
-
-def judge_drain(judge: Judge, drained: DrainResult) -> None:
-    """Checks that every pod was evicted and terminated in time, and that every workload recovered on other nodes."""
     fault = f"drain of {drained.node}"
     limit = drained.threshold.within
     rule = f"a drain ends within {limit:g} s ({drained.threshold.source}), respecting budgets"

@@ -75,11 +75,6 @@ def evict(cluster: Cluster, pod: Object, deadline: clock.Deadline) -> None:
 )
 def check_evictions(cluster: Cluster, inventory: Inventory, judge: Judge) -> None:
     """The check also fails for `karpenter.sh/do-not-disrupt` without a `terminationGracePeriod`."""
-    rehearse(cluster, judge, inventory)
-
-
-def rehearse(cluster: Cluster, judge: Judge, inventory: Inventory) -> None:
-    """Requests a dry-run eviction for each workload. A workload without a scheduled pod is inconclusive."""
     deadline = clock.Deadline(COUNTED)
     judge.add(unmanaged_pods.left_out(inventory))
     for workload in inventory.scalable:
@@ -129,7 +124,7 @@ def _check_workload(
 
     passed = []
     skip_reason = ""
-    all_ready = sum(map(is_ready, inventory.pods_of(workload))) >= workload.replicas
+    all_ready = inventory.ready_count(workload) >= workload.replicas
     for pod in pods:
         name = pod["metadata"]["name"]
         try:

@@ -9,24 +9,25 @@ StatefulSet must then wait, since a second pod with the same name could write be
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager, suppress
+from collections.abc import Callable
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.checks.availability import control_sets
-from pytest_k8sha.checks.availability.disruptions.draining import choose_worker, require_workloads
+from pytest_k8sha.checks.availability.disruptions.draining import (
+    choose_worker,
+    has_left,
+    require_workloads,
+)
 from pytest_k8sha.checks.availability.workloads.scaling.shared_claims import ADD_REPLICAS
-from pytest_k8sha.clusters.cleanup import undo
-from pytest_k8sha.clusters.cleanup.undo import Undo
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.catalogue.tags import FaultTrial
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
 from pytest_k8sha.core.kubernetes.storage import claim_template_names, stateful_set_claim
-from pytest_k8sha.core.kubernetes.taints import seconds_until_eviction
-from pytest_k8sha.experiments.faults.engines.nodes import CONDITION_TAINT_PREFIX as PASSING
-from pytest_k8sha.experiments.faults.engines.nodes import MERGE
+from pytest_k8sha.core.kubernetes.taints import longest_toleration
+from pytest_k8sha.experiments.faults import out_of_service
 from pytest_k8sha.experiments.faults.faults import node_fault
 from pytest_k8sha.experiments.probes.cluster_health import failure_domains
 from pytest_k8sha.experiments.probes.cluster_health.state_recorder import (
@@ -46,11 +47,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.models.routes.service_frontends import ServiceFrontend
     from pytest_k8sha.models.workloads.model import Inventory, Workload
 
-OUT_OF_SERVICE = {
-    "key": "node.kubernetes.io/out-of-service",
-    "value": "nodeshutdown",
-    "effect": "NoExecute",
-}
 
 HOLD_BEFORE_TAINT = 5.0
 """Seconds for which an evicted StatefulSet pod is observed before its node gets the out-of-service taint."""
@@ -81,12 +77,6 @@ class AffectedWorkload:
     def left(self, frame: ClusterState) -> bool:
         """Returns whether every pod on the node is terminating or deleted."""
         return all(pod.uid not in frame.pods or frame.pods[pod.uid].leaving for pod in self.pods)
-
-    def whole(self, frame: ClusterState, node: str) -> bool:
-        """Returns whether all replicas are ready on other nodes than ``node``."""
-        return (
-            len([p for p in frame.ready(self.workload) if p.node != node]) >= self.workload.replicas
-        )
 
     def successors(self, frame: ClusterState) -> list[PodState]:
         """Returns the replacement pods: those with the same names as the pods on the node, but different UIDs."""
@@ -216,7 +206,8 @@ def kubelet(
                 # The taint declares that the node is off, so power it off first.
                 stack.callback(cluster.faults.resume_heartbeat, node)
                 cluster.faults.stop_heartbeat(node)
-                with _tainted_out_of_service(cluster, loss):
+                loss.declared = clock.now()
+                with out_of_service.tainted(cluster, node):
                     _await_recreation(cluster, loss, stateful)
 
         loss.ended = clock.now()
@@ -234,7 +225,7 @@ def _await_evictions(loss: NodeLossResult) -> None:
             if not affected.left(state):
                 return False
             # A StatefulSet gets no replacement until the node is declared lost.
-            if not affected.stateful and not affected.whole(state, loss.node):
+            if not affected.stateful and not has_left(loss.node, affected.workload, state):
                 return False
         return True
 
@@ -280,15 +271,8 @@ def _record_affected(cluster: Cluster, inventory: Inventory, loss: NodeLossResul
             continue
 
         uids = {p.uid for p in pods}
-        times = [
-            seconds_until_eviction(p)
-            for p in inventory.pods_of(workload)
-            if p["metadata"]["uid"] in uids
-        ]
-        finite = [t for t in times if t is not None]
-        affected = AffectedWorkload(
-            workload, pods, max(finite, default=0.0) if len(finite) == len(times) else None
-        )
+        objects = [p for p in inventory.pods_of(workload) if p["metadata"]["uid"] in uids]
+        affected = AffectedWorkload(workload, pods, longest_toleration(objects))
         affected.claims = _claim_uids(cluster, affected)
         loss.shares.append(affected)
 
@@ -303,28 +287,6 @@ def _claim_uids(cluster: Cluster, affected: AffectedWorkload) -> dict[str, str]:
             claim = cluster.resource("v1", "PersistentVolumeClaim").find(name, namespace)
             uids[f"{namespace}/{name}"] = claim["metadata"]["uid"] if claim else ""
     return uids
-
-
-@contextmanager
-def _tainted_out_of_service(cluster: Cluster, loss: NodeLossResult) -> Iterator[None]:
-    """Gives the node the out-of-service taint during the block.
-
-    The journal records how to remove the taint.
-    """
-    nodes = cluster.resource("v1", "Node")
-    taints = nodes.get(loss.node)["spec"].get("taints") or []
-    # Taints for node conditions belong to the node controller, which sets them again as needed.
-    rollback = {"spec": {"taints": [t for t in taints if not t["key"].startswith(PASSING)]}}
-    entry = undo.begin(
-        cluster, f"Node {loss.node}", [Undo("PATCH", f"/api/v1/nodes/{loss.node}", rollback, MERGE)]
-    )
-    loss.declared = clock.now()
-    try:  # a patch that fails may have been applied anyway
-        nodes.patch(loss.node, {"spec": {"taints": [*taints, dict(OUT_OF_SERVICE)]}})
-        yield
-    finally:
-        nodes.patch(loss.node, rollback)
-        undo.end(cluster, entry)
 
 
 @check(
@@ -360,12 +322,7 @@ def check_pod_identity(without_kubelet: NodeLossResult, judge: Judge) -> None:
       The check is inconclusive until you raise the limit, for example with
       `--k8sha-objective "kubelet within 450s"`.
     """
-    judge_names(judge, without_kubelet)
-
-
-def judge_names(judge: Judge, loss: NodeLossResult) -> None:
-    """Checks that no two pods share a name while the node may still be running, and that each pod is recreated once the
-    node is declared lost."""
+    loss = without_kubelet
     for affected in loss.shares:
         if not affected.stateful:
             continue

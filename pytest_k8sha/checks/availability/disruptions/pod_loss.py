@@ -302,9 +302,7 @@ def _judge_recovery(
     rule = f"all replicas are ready again within {threshold.within:g} s ({threshold.source})"
     observation = transition.describe("fully ready again")
     if transition.hi is None:
-        reasons = "; ".join(
-            sorted({pod.trouble for pod in last.of(target.workload) if pod.trouble})
-        )
+        reasons = last.troubles(target.workload)
         ready = f"{len(last.ready(target.workload))} of {target.workload.replicas} ready"
         observation = f"{ready}, {observation}{': ' if reasons else ''}{reasons}"
 
@@ -351,19 +349,14 @@ def check_unresponsive_pod(
     """The check freezes a container in one pod of each workload, and then resumes it. That simulates a
     stuck process, not a process that returns errors.
     """
-    unready(cluster, judge, current_inventory, thresholds["unready"])
-
-
-def unready(
-    cluster: Cluster, judge: Judge, inventory: Inventory, threshold: TrialThreshold
-) -> None:
-    """Freezes a container of one pod behind each Service until the Service removes the pod from its endpoints; then
-    thaws it, and checks that the pod returns without a restart."""
-    require_workloads(inventory)
-    frontends = service_frontends.fronts(inventory)
+    threshold = thresholds["unready"]
+    require_workloads(current_inventory)
+    frontends = service_frontends.fronts(current_inventory)
     served = {str(frontend.workload) for frontend in frontends}
-    targets = [target for target in choose_targets(inventory) if str(target.workload) in served]
-    report_untouched(judge, [w for w in inventory.scalable if str(w) in served], targets)
+    targets = [
+        target for target in choose_targets(current_inventory) if str(target.workload) in served
+    ]
+    report_untouched(judge, [w for w in current_inventory.scalable if str(w) in served], targets)
     if not targets:
         return
 

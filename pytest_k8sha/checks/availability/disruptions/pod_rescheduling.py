@@ -9,7 +9,7 @@ from __future__ import annotations
 import operator
 from collections.abc import Callable, Container, Mapping
 from contextlib import suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import clock
@@ -17,8 +17,8 @@ from pytest_k8sha.core.errors import Inconclusive, RequestError, WaitTimeout
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.kubernetes import pod_diagnosis
 from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
-from pytest_k8sha.core.kubernetes.objects import is_being_deleted, labels_of, name_of
-from pytest_k8sha.core.kubernetes.taints import UNREACHABLE, seconds_until_eviction
+from pytest_k8sha.core.kubernetes.objects import Object, is_being_deleted, labels_of, name_of
+from pytest_k8sha.core.kubernetes.taints import UNREACHABLE, longest_toleration
 from pytest_k8sha.core.wait import eventually, wait_at_most
 from pytest_k8sha.experiments.faults.engines.nodes import NodesEngine
 from pytest_k8sha.experiments.faults.faults import node_fault
@@ -69,6 +69,11 @@ class AffectedWorkload:
     waiting: str = ""
     """Why one of its pods was unschedulable at the last poll; empty if none was."""
 
+    @classmethod
+    def of(cls, name: str, workload: Workload | None, pods: list[Object]) -> AffectedWorkload:
+        wanted = workload.replicas if workload else 1
+        return cls(name, workload, set(map(name_of, pods)), wanted, longest_toleration(pods))
+
     @property
     def stateful(self) -> bool:
         return self.workload is not None and self.workload.kind == "StatefulSet"
@@ -94,21 +99,8 @@ def watched(inventory: Inventory, nodes: Container[str]) -> list[AffectedWorkloa
     for workload in inventory.scalable:
         pods = [p for p in inventory.pods_of(workload) if stands_on(p, nodes) and is_ready(p)]
         if pods:
-            affected.append(
-                _affected_workload(Subject(workload), workload, pods, workload.replicas)
-            )
+            affected.append(AffectedWorkload.of(Subject(workload), workload, pods))
     return affected
-
-
-def _affected_workload(
-    name: str, workload: Workload | None, pods: list[dict[str, Any]], replicas: int
-) -> AffectedWorkload:
-    times = [seconds_until_eviction(pod) for pod in pods]
-    finite = [t for t in times if t is not None]
-    longest = max(finite) if len(finite) == len(times) else None
-    return AffectedWorkload(
-        name, workload, {p["metadata"]["name"] for p in pods}, replicas, longest
-    )
 
 
 class _NotReadyTimer(NodesEngine):
@@ -123,19 +115,6 @@ class _NotReadyTimer(NodesEngine):
         observation = super().observe(plan)
         self.noticed.look(so=observation.holds is True, asked=requested, answered=clock.now())
         return observation
-
-
-def lose(
-    cluster: Cluster,
-    judge: Judge,
-    namespace: str,
-    inventory: Inventory,
-    domain: Place,
-    allowed: float,
-) -> None:
-    """Stops a node or a zone, checks and measures the replacement of its pods, and starts it again. The canary is
-    created in ``namespace``. A pod may be missing for ``allowed`` seconds."""
-    Rescheduling(cluster, namespace, inventory, {domain: judge}, allowed).run()
 
 
 class Rescheduling:
@@ -155,10 +134,17 @@ class Rescheduling:
         if node not in domain.nodes:
             raise Inconclusive(f"the canary was meant for {domain}, but was scheduled on {node}")
 
+        self._cluster = cluster
+        self._namespace = namespace
+        self._inventory = inventory
         self._judges = judges
-        self._control = _affected_workload(
-            "the canary", None, canary.pods(cluster, namespace, "canary"), 1
-        )
+        self._place = domain
+        self._allowed = allowed
+        self._begun = 0.0
+        """When the fault began, on the monotonic clock."""
+
+        canary_pods = canary.pods(cluster, namespace, "canary")
+        self._control = AffectedWorkload.of("the canary", None, canary_pods)
         degraded = _await_incomplete(cluster, inventory, domain.nodes)
         for judge in judges.values():
             for name, readiness in degraded.items():
@@ -170,16 +156,13 @@ class Rescheduling:
         self._subjects = [
             subject for subject in watched(inventory, domain.nodes) if subject.name not in degraded
         ]
-        other_nodes = _other_node_conditions(cluster, domain.nodes)
-        self._loss = _Loss(
-            cluster, judges[domain], namespace, inventory, domain, allowed, 0.0, other_nodes
-        )
+        self._other_nodes = _other_node_conditions(cluster, domain.nodes)
         self.engine = _NotReadyTimer(cluster)
 
     def run(self) -> None:
         """Stops the nodes, judges the replacement of their pods, and starts them again."""
-        cluster = self._loss.cluster
-        domain = self._loss.place
+        cluster = self._cluster
+        domain = self._place
         noticed = NOT_READY_TIMEOUT + NODE_EVICTION_INTERVAL * (len(domain.nodes) - 1)
         experiment = node_fault(
             cluster,
@@ -199,12 +182,11 @@ class Rescheduling:
 
     def observe(self, experiment: Experiment) -> None:
         """Waits for the replacement pods and checks them, while an experiment of `engine` keeps the fault active."""
-        self._loss.begun = experiment.report.injected[0]
-        self._loss.await_replacements(self._control, self._subjects)
+        self._begun = experiment.report.injected[0]
+        self._await_replacements()
         for domain, judge in self._judges.items():
-            loss = replace(self._loss, judge=judge, place=domain)
-            loss.measure(f"{domain.sort} not ready after", self.engine.noticed, since=loss.begun)
-            loss.judge_all(self._control, self._subjects)
+            _measure(judge, f"{domain.sort} not ready after", self.engine.noticed, self._begun)
+            self._judge_all(judge, domain)
 
     def finish(self, experiment: Experiment) -> None:
         """Measures the return of the nodes after the experiment, and waits for the affected workloads."""
@@ -218,16 +200,13 @@ class Rescheduling:
                 failed_phase = steady if recover.ok else recover
                 judge.inconclusive(domain, f"it did not come back: {failed_phase.said}")
 
-        cluster = self._loss.cluster
-        inventory = self._loss.inventory
+        cluster = self._cluster
+        inventory = self._inventory
         lost = [subject.workload for subject in self._subjects if subject.workload]
 
         def all_ready() -> bool:  # as the next check requires
             _refresh_pods(cluster, inventory)
-            return all(
-                sum(map(is_ready, inventory.pods_of(workload))) >= workload.replicas
-                for workload in lost
-            )
+            return all(inventory.ready_count(workload) >= workload.replicas for workload in lost)
 
         wait_at_most(
             all_ready,
@@ -236,6 +215,170 @@ class Rescheduling:
             interval=_POLL_INTERVAL,
         )
         cluster.snapshot.forget()
+
+    def _await_replacements(self) -> None:
+        """Waits until the pods are evicted and replaced, or until waiting cannot change the verdict."""
+        control = self._control
+        awaited = [
+            subject for subject in self._subjects if not subject.tolerates_loss(self._allowed)
+        ]
+
+        # Always wait for the canary, which is the positive control.
+        canary_timeout = NODE_EVICTION_INTERVAL * len(self._place.nodes) + SCHEDULING_TIMEOUT
+        self._wait(lambda: control.done, max(self._remaining, canary_timeout))
+        if not control.done:
+            return
+
+        def are_evicted() -> bool:
+            return all(subject.gone for subject in awaited)
+
+        def are_replaced() -> bool:
+            return all(subject.done for subject in awaited)
+
+        def are_replaced_or_unschedulable() -> bool:
+            return all(subject.done or subject.waiting for subject in awaited)
+
+        self._wait(are_evicted, self._remaining)
+        self._wait(are_replaced, min(SCHEDULING_TIMEOUT, self._remaining))
+
+        # A cluster that the run created has no autoscaler, so an unschedulable pod stays so.
+        if self._cluster.state.made:
+            self._wait(are_replaced_or_unschedulable, self._remaining)
+        else:
+            self._wait(are_replaced, self._remaining)
+
+    def _judge_all(self, judge: Judge, place: Place) -> None:
+        """Judges each workload, provided that the canary was replaced."""
+        control = self._control
+        description = f"a canary on {place} that tolerates its loss for 1 s is replaced"
+        if not judge.control(control.done, description):
+            return
+        _measure(judge, "canary replaced after", control.replaced)
+
+        # If another node's readiness changed too, a missing replica may not be due to this loss.
+        now = _other_node_conditions(self._cluster, self._place.nodes)
+        changed = {
+            name: now.get(name, "gone")
+            for name, was in self._other_nodes.items()
+            if now.get(name, "gone") != was
+        }
+
+        for subject in self._subjects:
+            if changed and not subject.done and subject.tolerated is not None:
+                details = ", ".join(
+                    f"{name} ({readiness})" for name, readiness in sorted(changed.items())
+                )
+                judge.inconclusive(
+                    subject.name, f"the readiness of other nodes changed meanwhile: {details}"
+                )
+            else:
+                self._judge_workload(judge, place, subject)
+
+        if not self._subjects:
+            judge.passed(
+                "the canary", f"no workload had a pod on {place}; replaced {control.replaced}"
+            )
+
+    @property
+    def _remaining(self) -> float:
+        """Returns the seconds until the time limit is certainly exceeded."""
+        return max(0.0, self._begun + self._allowed + _WAIT_MARGIN - clock.now())
+
+    def _wait(self, done: Callable[[], bool], timeout: float) -> None:
+        """Polls until ``done``. A failed poll is ignored, and widens the error bars."""
+
+        def poll() -> bool:
+            with suppress(RequestError):
+                self._poll_pods()
+            return done()
+
+        condition = (
+            f"the pods of {self._place} are evicted after their tolerationSeconds, and replaced"
+        )
+        wait_at_most(poll, goal=condition, timeout=timeout, interval=_POLL_INTERVAL, growth=1.0)
+
+    def _poll_pods(self) -> None:
+        """Lists the pods once, and records which workloads are evicted or replaced by now."""
+        asked = clock.now() - self._begun
+        _refresh_pods(self._cluster, self._inventory)
+        answered = clock.now() - self._begun
+
+        for subject in (self._control, *self._subjects):
+            workload_pods = self._pods_of(subject)
+            lost = []
+            ready_elsewhere = 0
+            for pod in workload_pods:
+                if stands_on(pod, self._place.nodes):
+                    if name_of(pod) in subject.names:
+                        lost.append(pod)
+                elif pod["spec"].get("nodeName") and is_ready(pod):
+                    ready_elsewhere += 1
+            subject.least = min(subject.least, ready_elsewhere)
+
+            # Without its kubelet, an evicted pod stays Terminating.
+            is_evicted = all(is_being_deleted(pod) for pod in lost)
+            subject.evicted.look(so=is_evicted, asked=asked, answered=answered)
+            is_replaced = subject.gone and ready_elsewhere >= subject.wanted
+            subject.replaced.look(so=is_replaced, asked=asked, answered=answered)
+
+            reasons = [reason for reason in map(_why_unscheduled, workload_pods) if reason]
+            subject.waiting = reasons[0] if reasons else ""
+
+    def _pods_of(self, subject: AffectedWorkload) -> list[Object]:
+        """Returns its pods, including those that terminate on the lost nodes."""
+        pods_in = self._inventory.indexes.pods
+        if subject.workload is None:
+            return [pod for pod in pods_in[self._namespace] if canary.LABEL in labels_of(pod)]
+
+        names = {name_of(pod) for pod in self._inventory.pods_of(subject.workload)} | subject.names
+        return [pod for pod in pods_in[subject.workload.namespace] if name_of(pod) in names]
+
+    def _judge_workload(self, judge: Judge, place: Place, subject: AffectedWorkload) -> None:
+        """Checks that a workload's lost pods were replaced in time, or that a StatefulSet kept a ready replica."""
+        where = f"its pod on {place}"
+        progress = f"{where}: {subject.evicted.describe('evicted')}, {subject.replaced.describe('replaced')}"
+        rule = f"the pods of a lost {place.sort} are evicted, and replaced within {self._allowed:g} s of its loss"
+        fault = f"{'' if place.zone else 'node '}{place} is lost"
+        name = f"{subject.name} replaced after"
+        duration = MeasuredDuration.until(
+            subject.replaced, subject.name, fault, "replaced", self._allowed, name
+        )
+        if subject.tolerates_loss(self._allowed) and not subject.gone:
+            how_long = "for ever" if subject.tolerated is None else f"for {subject.tolerated:g} s"
+            duration.missed(
+                judge,
+                seen=f"{where} tolerates {UNREACHABLE} {how_long}: {subject.evicted.describe('evicted')}, and "
+                "the canary was replaced",
+                rule=rule,
+                remedy="limit the toleration in spec.template.spec.tolerations to the key of your taint, or lower its "
+                "tolerationSeconds; one with operator Exists alone tolerates everything",
+            )
+        elif subject.stateful and subject.gone:
+            # At most one pod per name may run, so the pod stays until its kubelet confirms the deletion or the node is
+            # marked out of service.
+            _measure(judge, f"{subject.name} evicted after", subject.evicted)
+            judge.that(
+                subject.least >= 1 or subject.replaced.hi is not None,
+                subject.name,
+                seen=f"evicted {subject.evicted}; {subject.least} other replicas stayed ready, and the lost one waits "
+                "for its node, because at most one pod per name may run",
+                rule="a StatefulSet keeps a ready replica while a node is lost",
+                remedy="replicate its data to other nodes, with failover; to release the pods of a lost node, "
+                "first make sure that it is powered off, then taint it node.kubernetes.io/out-of-service",
+                code="no-ready-replica",
+            )
+        elif subject.gone and subject.replaced.hi is None and subject.waiting:
+            duration.missed(
+                judge,
+                seen=f"{progress}: {subject.waiting}",
+                rule=rule,
+                remedy="leave room for a replacement: nodeTaintsPolicy: Honor in "
+                "spec.template.spec.topologySpreadConstraints, spare capacity, no spec.template.spec.nodeSelector "
+                "for one node",
+            )
+        else:
+            remedy = "lower the tolerationSeconds of the pods, and check how long a new pod takes to become ready"
+            duration.judge(judge, seen=progress, rule=rule, remedy=remedy)
 
 
 def incomplete_workloads(inventory: Inventory, nodes: Container[str]) -> dict[str, str]:
@@ -282,211 +425,16 @@ def _other_node_conditions(cluster: Cluster, lost: Container[str]) -> dict[str, 
     return readiness
 
 
-@dataclass
-class _Loss:
-    """Follows the pods of one lost node or zone (``place``), and judges their replacement.
-
-    ``begun`` is when the fault began, on the monotonic clock. ``others`` holds the Ready condition
-    of every other node before the fault.
-    """
-
-    cluster: Cluster
-    judge: Judge
-    namespace: str
-    inventory: Inventory
-    place: Place
-    allowed: float
-    begun: float
-    others: dict[str, str]
-
-    def await_replacements(
-        self, control: AffectedWorkload, subjects: list[AffectedWorkload]
-    ) -> None:
-        """Waits until the pods are evicted and replaced, or until waiting cannot change the verdict."""
-        tracked = [control, *subjects]
-        awaited = [subject for subject in subjects if not subject.tolerates_loss(self.allowed)]
-
-        # Always wait for the canary, which is the positive control.
-        canary_timeout = NODE_EVICTION_INTERVAL * len(self.place.nodes) + SCHEDULING_TIMEOUT
-        self._wait(lambda: control.done, max(self._remaining, canary_timeout), tracked)
-        if not control.done:
-            return
-
-        def are_evicted() -> bool:
-            return all(subject.gone for subject in awaited)
-
-        def are_replaced() -> bool:
-            return all(subject.done for subject in awaited)
-
-        def are_replaced_or_unschedulable() -> bool:
-            return all(subject.done or subject.waiting for subject in awaited)
-
-        self._wait(are_evicted, self._remaining, tracked)
-        self._wait(are_replaced, min(SCHEDULING_TIMEOUT, self._remaining), tracked)
-
-        # A cluster that the run created has no autoscaler, so an unschedulable pod stays so.
-        if self.cluster.state.made:
-            self._wait(are_replaced_or_unschedulable, self._remaining, tracked)
-        else:
-            self._wait(are_replaced, self._remaining, tracked)
-
-    def judge_all(self, control: AffectedWorkload, subjects: list[AffectedWorkload]) -> None:
-        """Judges each workload, provided that the canary (``control``) was replaced."""
-        description = f"a canary on {self.place} that tolerates its loss for 1 s is replaced"
-        if self.judge.control(control.done, description):
-            self.measure("canary replaced after", control.replaced)
-
-        # If another node's readiness changed too, a missing replica may not be due to this loss.
-        now = _other_node_conditions(self.cluster, self.place.nodes)
-        changed = {
-            name: now.get(name, "gone")
-            for name, was in self.others.items()
-            if now.get(name, "gone") != was
-        }
-        if not control.done:
-            return
-
-        for subject in subjects:
-            if changed and not subject.done and subject.tolerated is not None:
-                details = ", ".join(
-                    f"{name} ({readiness})" for name, readiness in sorted(changed.items())
-                )
-                self.judge.inconclusive(
-                    subject.name, f"the readiness of other nodes changed meanwhile: {details}"
-                )
-            else:
-                self._judge_workload(subject)
-
-        if not subjects:
-            self.judge.passed(
-                "the canary", f"no workload had a pod on {self.place}; replaced {control.replaced}"
-            )
-
-    @property
-    def _remaining(self) -> float:
-        """Returns the seconds until the time limit is certainly exceeded."""
-        return max(0.0, self.begun + self.allowed + _WAIT_MARGIN - clock.now())
-
-    def _wait(
-        self, done: Callable[[], bool], timeout: float, workloads: list[AffectedWorkload]
-    ) -> None:
-        """Polls until ``done``. A failed poll is ignored, and widens the error bars."""
-
-        def poll() -> bool:
-            with suppress(RequestError):
-                self._poll_pods(workloads)
-            return done()
-
-        condition = (
-            f"the pods of {self.place} are evicted after their tolerationSeconds, and replaced"
-        )
-        wait_at_most(poll, goal=condition, timeout=timeout, interval=_POLL_INTERVAL, growth=1.0)
-
-    def _poll_pods(self, workloads: list[AffectedWorkload]) -> None:
-        """Lists the pods once, and records which workloads are evicted or replaced by now."""
-        asked = clock.now() - self.begun
-        pods = self.cluster.resource("v1", "Pod").list()
-        replica_sets = self.cluster.resource("apps/v1", "ReplicaSet").list()
-        answered = clock.now() - self.begun
-
-        self.inventory.pods = pods
-        self.inventory.replica_sets = replica_sets
-
-        for subject in workloads:
-            workload_pods = self._pods_of(subject, pods)
-            lost = []
-            ready_elsewhere = 0
-            for pod in workload_pods:
-                if stands_on(pod, self.place.nodes):
-                    if name_of(pod) in subject.names:
-                        lost.append(pod)
-                elif pod["spec"].get("nodeName") and is_ready(pod):
-                    ready_elsewhere += 1
-            subject.least = min(subject.least, ready_elsewhere)
-
-            # Without its kubelet, an evicted pod stays Terminating.
-            is_evicted = all(is_being_deleted(pod) for pod in lost)
-            subject.evicted.look(so=is_evicted, asked=asked, answered=answered)
-            is_replaced = subject.gone and ready_elsewhere >= subject.wanted
-            subject.replaced.look(so=is_replaced, asked=asked, answered=answered)
-
-            reasons = [reason for reason in map(_why_unscheduled, workload_pods) if reason]
-            subject.waiting = reasons[0] if reasons else ""
-
-    def _pods_of(
-        self, subject: AffectedWorkload, pods: list[dict[str, Any]]
-    ) -> list[dict[str, Any]]:
-        if subject.workload is None:
-            return [
-                p
-                for p in pods
-                if p["metadata"].get("namespace") == self.namespace and canary.LABEL in labels_of(p)
-            ]
-        names = {name_of(p) for p in self.inventory.pods_of(subject.workload)} | subject.names
-        return [
-            p
-            for p in pods
-            if p["metadata"].get("namespace") == subject.workload.namespace and name_of(p) in names
-        ]
-
-    def _judge_workload(self, subject: AffectedWorkload) -> None:
-        """Checks that a workload's lost pods were replaced in time, or that a StatefulSet kept a ready replica."""
-        judge = self.judge
-        where = f"its pod on {self.place}"
-        progress = f"{where}: {subject.evicted.describe('evicted')}, {subject.replaced.describe('replaced')}"
-        rule = f"the pods of a lost {self.place.sort} are evicted, and replaced within {self.allowed:g} s of its loss"
-        fault = f"{'' if self.place.zone else 'node '}{self.place} is lost"
-        name = f"{subject.name} replaced after"
-        duration = MeasuredDuration.until(
-            subject.replaced, subject.name, fault, "replaced", self.allowed, name
-        )
-        if subject.tolerates_loss(self.allowed) and not subject.gone:
-            how_long = "for ever" if subject.tolerated is None else f"for {subject.tolerated:g} s"
-            duration.missed(
-                judge,
-                seen=f"{where} tolerates {UNREACHABLE} {how_long}: {subject.evicted.describe('evicted')}, and "
-                "the canary was replaced",
-                rule=rule,
-                remedy="limit the toleration in spec.template.spec.tolerations to the key of your taint, or lower its "
-                "tolerationSeconds; one with operator Exists alone tolerates everything",
-            )
-        elif subject.stateful and subject.gone:
-            # At most one pod per name may run, so the pod stays until its kubelet confirms the deletion or the node is
-            # marked out of service.
-            self.measure(f"{subject.name} evicted after", subject.evicted)
-            judge.that(
-                subject.least >= 1 or subject.replaced.hi is not None,
-                subject.name,
-                seen=f"evicted {subject.evicted}; {subject.least} other replicas stayed ready, and the lost one waits "
-                "for its node, because at most one pod per name may run",
-                rule="a StatefulSet keeps a ready replica while a node is lost",
-                remedy="replicate its data to other nodes, with failover; to release the pods of a lost node, "
-                "first make sure that it is powered off, then taint it node.kubernetes.io/out-of-service",
-                code="no-ready-replica",
-            )
-        elif subject.gone and subject.replaced.hi is None and subject.waiting:
-            duration.missed(
-                judge,
-                seen=f"{progress}: {subject.waiting}",
-                rule=rule,
-                remedy="leave room for a replacement: nodeTaintsPolicy: Honor in "
-                "spec.template.spec.topologySpreadConstraints, spare capacity, no spec.template.spec.nodeSelector "
-                "for one node",
-            )
-        else:
-            remedy = "lower the tolerationSeconds of the pods, and check how long a new pod takes to become ready"
-            duration.judge(judge, seen=progress, rule=rule, remedy=remedy)
-
-    def measure(self, name: str, transition: ObservedTransition, since: float = 0.0) -> None:
-        """Records the time of a transition, if it happened."""
-        if transition.hi is not None:
-            lo = round(max(0.0, transition.lo - since), 2)
-            hi = round(transition.hi - since, 2)
-            self.judge.measure(name, hi, "s", lo=lo, hi=hi)
-
-
 def _why_unscheduled(pod: dict[str, Any]) -> str:
     failure = pod_diagnosis.of_scheduling(pod)
     if failure:
         return f"{name_of(pod)} is {failure.reason}: {failure.message}"
     return ""
+
+
+def _measure(judge: Judge, name: str, transition: ObservedTransition, since: float = 0.0) -> None:
+    """Records the time of a transition, if it happened."""
+    if transition.hi is not None:
+        lo = round(max(0.0, transition.lo - since), 2)
+        hi = round(transition.hi - since, 2)
+        judge.measure(name, hi, "s", lo=lo, hi=hi)

@@ -172,7 +172,7 @@ class PowerLosses:
     def judge_replacement(
         self, check: str, cluster: Cluster, judge: Judge, namespace: str, inventory: Inventory
     ) -> None:
-        """Like `pod_rescheduling.lose`, for a check in `CHOOSERS`. Uses a stored measurement, once, if there is one."""
+        """Runs `Rescheduling` for a check in `CHOOSERS`. Uses a stored measurement, once, if there is one."""
         self._pending.discard((cluster.name, check))
         result = self._results.pop((cluster.name, check), None)
         if result is not None:

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.finding import ref_of
+from pytest_k8sha.core.kubernetes import selectors
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.wait import wait_at_most
 from pytest_k8sha.experiments.faults.effects.meters import name_of
@@ -106,10 +107,7 @@ def lose_replicas(
             )
             continue
 
-        pods = sorted(
-            filter(is_serving, _pods(cluster, target.service)),
-            key=lambda p: str(p["metadata"]["name"]),
-        )
+        pods = sorted(filter(is_serving, _pods(cluster, target.service)), key=name_of)
         if not pods:
             judge.inconclusive(target.subject, f"{service} has no ready pod to stop")
             continue
@@ -194,7 +192,5 @@ def _lose(
 
 
 def _pods(cluster: Cluster, service: Object) -> list[Object]:
-    labels = ",".join(
-        f"{key}={value}" for key, value in (service["spec"].get("selector") or {}).items()
-    )
+    labels = selectors.text(service["spec"]["selector"])
     return cluster.resource("v1", "Pod").list(service["metadata"]["namespace"], labels=labels)

@@ -62,12 +62,8 @@ def check_rollout(
     """The check changes the pod template of each Deployment and StatefulSet, and reverts it. It skips
     a workload that is paused, or has `OnDelete` or a partition.
     """
-    update(cluster, judge, current_inventory, thresholds["update"])
-
-
-def update(cluster: Cluster, judge: Judge, inventory: Inventory, threshold: TrialThreshold) -> None:
-    """Rolls out and rolls back every workload behind a Service, under traffic."""
-    workloads, frontends = _select_workloads(judge, inventory, update_obstacle)
+    threshold = thresholds["update"]
+    workloads, frontends = _select_workloads(judge, current_inventory, update_obstacle)
     if not workloads:
         return
 
@@ -118,15 +114,8 @@ def check_unpullable_image(
     The time limit of the `image` experiment applies once until the rollout stalls, and once to the
     rollback.
     """
-    roll_out_unpullable_image(cluster, judge, current_inventory, thresholds["image"])
-
-
-def roll_out_unpullable_image(
-    cluster: Cluster, judge: Judge, inventory: Inventory, threshold: TrialThreshold
-) -> None:
-    """Rolls out an init container with an unpullable image to every Deployment behind a Service, then rolls it back,
-    under traffic. The result is inconclusive for a Deployment in which no pod waits for the image."""
-    workloads, frontends = _select_workloads(judge, inventory, _rollback_obstacle)
+    threshold = thresholds["image"]
+    workloads, frontends = _select_workloads(judge, current_inventory, _rollback_obstacle)
     if not workloads:
         return
 
@@ -175,8 +164,7 @@ def _judge_stalled(judge: Judge, rollout: Rollout, states: Sequence[ClusterState
     """Checks that ready replicas remained in the last recorded state of the stalled rollout."""
     stalled = next((state for state in reversed(states) if rollout.pods_without_image(state)), None)
     if stalled is None:
-        last_pods = states[-1].of(rollout.workload)
-        reasons = "; ".join(sorted({pod.trouble for pod in last_pods if pod.trouble}))
+        reasons = states[-1].troubles(rollout.workload)
         observation = (
             f"no new pod was seen to wait for {UNPULLABLE_IMAGE} while no old pod was terminating"
         )

@@ -230,8 +230,8 @@ def _incomplete_reason(obj: dict[str, Any], rollout: Rollout, state: ClusterStat
 
     if not is_complete(obj):
         desired, total, updated, ready, available = replica_counts(obj)
-        reasons = {pod.trouble for pod in state.of(workload) if pod.trouble}
-        details = f": {'; '.join(sorted(reasons))}" if reasons else ""
+        reasons = state.troubles(workload)
+        details = f": {reasons}" if reasons else ""
         progress = f"{updated} of {desired} replicas updated, {ready} ready, {available} available"
         return f"{progress}, {total} in total{details}"
 

@@ -139,18 +139,11 @@ def check_autoscaling(
     immediately, with the autoscaler's message. If its metrics do not show the load, the result is
     inconclusive.
     """
-    scale(cluster, judge, current_inventory, thresholds["scale"])
-
-
-def scale(cluster: Cluster, judge: Judge, inventory: Inventory, threshold: TrialThreshold) -> None:
-    """Sends load to every autoscaled workload until it scales up, then waits until it scales back down.
-
-    Raises `NotEvaluated` if there is no autoscaler.
-    """
-    if not inventory.autoscalers:
+    threshold = thresholds["scale"]
+    if not current_inventory.autoscalers:
         raise NotEvaluated("there is no HorizontalPodAutoscaler")
 
-    autoscalers = list(_testable(judge, inventory))
+    autoscalers = list(_testable(judge, current_inventory))
     deadline = clock.Deadline(METRICS_TIMEOUT)
 
     def is_active_or_overdue(autoscaler: Scaled) -> bool:

@@ -18,10 +18,12 @@ from pytest_k8sha.core import durations
 from pytest_k8sha.core.catalogue import permissions
 from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
-from pytest_k8sha.core.kubernetes.objects import labels_of
+from pytest_k8sha.core.kubernetes import selectors
+from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.kubernetes.well_known_labels import ZONE
 from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.core.network.addresses import join_host_port
 from pytest_k8sha.experiments.probes.availability import Probe, availability
 from pytest_k8sha.experiments.probes.cluster_health import failure_domains, managed_control_plane
 from pytest_k8sha.experiments.probes.measurement import Measurement
@@ -106,8 +108,7 @@ def _with_selected_pods(cluster: Cluster, server: NameServer, labelled: list[Obj
     if not selector:
         raise NotEvaluated(f"{server.subject} has no selector, so it is not known what answers")
 
-    labels = ",".join(f"{key}={value}" for key, value in selector.items())
-    pods = cluster.resource("v1", "Pod").list(NAMESPACE, labels=labels)
+    pods = cluster.resource("v1", "Pod").list(NAMESPACE, labels=selectors.text(selector))
     return NameServer(server.service, pods, unselected=[] if pods else labelled)
 
 
@@ -201,11 +202,7 @@ def _judge_zones(
     """Checks that the nodes with DNS pods are in two zones, if the cluster has that many."""
     subject = f"{server.subject} over zones"
 
-    zone_by_node = {}
-    for node in nodes:
-        zone = (node["metadata"].get("labels") or {}).get(ZONE)
-        if zone:
-            zone_by_node[node["metadata"]["name"]] = zone
+    zone_by_node = {name_of(node): zone for node in nodes if (zone := labels_of(node).get(ZONE))}
     if len(set(zone_by_node.values())) < 2:
         judge.skipped(subject, "the nodes are in fewer than two zones", about=server)
         return
@@ -244,10 +241,10 @@ def dns_probe(
 
         if unreachable_node(nodes, address):
             # A port-forward carries no UDP.
-            url = _query_url(server.service["spec"]["clusterIP"], ports[0]["port"])
+            url = f"dns://{join_host_port(server.service['spec']['clusterIP'], ports[0]['port'])}/{NAME}"
             target = inside(cluster, url, node=_client_node(cluster, avoid))
         else:
-            target = Target(_query_url(*address))
+            target = Target(f"dns://{join_host_port(*address)}/{NAME}")
 
         with availability(
             target,
@@ -258,11 +255,6 @@ def dns_probe(
         ) as probe:
             probe.await_baseline()
             yield probe
-
-
-def _query_url(address: str, port: int) -> str:
-    host = f"[{address}]" if ":" in address else address  # a URL puts IPv6 in brackets
-    return f"dns://{host}:{port}/{NAME}"
 
 
 def _client_node(cluster: Cluster, avoid: Collection[str]) -> str:
@@ -295,11 +287,7 @@ def check_pod_loss(cluster: Cluster, thresholds: Thresholds, judge: Judge) -> No
     pods through the same proxy rules. Each query is sent once, whereas the resolver in a pod tries
     twice. If this machine cannot reach the nodes, a temporary pod sends the queries.
     """
-    lose_pod(cluster, judge, thresholds["names"])
-
-
-def lose_pod(cluster: Cluster, judge: Judge, threshold: TrialThreshold) -> None:
-    """Kills one pod of the cluster DNS without a grace period while queries are being sent."""
+    threshold = thresholds["names"]
     # AVL-DNS-001 needs no fault engine.
     from pytest_k8sha.experiments.faults.faults import CHECK_RISKS, pod_fault
 
@@ -349,14 +337,7 @@ def check_node_loss(cluster: Cluster, thresholds: Thresholds, judge: Judge) -> N
     queries must keep succeeding, and the finding gives the failure rate. If the pods run only on
     control-plane nodes, which the experiment does not stop, the result is inconclusive.
     """
-    lose_node(cluster, judge, thresholds["names-node"])
-
-
-def lose_node(cluster: Cluster, judge: Judge, threshold: TrialThreshold) -> None:
-    """Stops the node with the most DNS pods while queries are being sent, and waits for the cluster to recover.
-
-    Raises `Inconclusive` if all pods are on control-plane nodes, which the check never stops.
-    """
+    threshold = thresholds["names-node"]
     from pytest_k8sha.experiments.faults.faults import node_fault
 
     server = find(cluster)

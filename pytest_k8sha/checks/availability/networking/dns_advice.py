@@ -24,6 +24,7 @@ from pytest_k8sha.core.kubernetes.pod_status import (
     all_container_statuses,
     in_crash_loop,
     is_terminated,
+    last_termination,
 )
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.experiments.probes.cluster_health import managed_control_plane
@@ -146,10 +147,7 @@ class DnsAdvice:
         pod = min(unready, key=name_of)
         for container in all_container_statuses(pod):
             if in_crash_loop(container):
-                last = value_at(container, "state.terminated") or value_at(
-                    container, "lastState.terminated"
-                )
-                return restart_remedy(pod, container, last or {})
+                return restart_remedy(pod, container, last_termination(container))
         return f"correct the cause that {describe_command(pod)} shows"
 
     def _add_constraint(self, workload: Workload, key: str) -> str:

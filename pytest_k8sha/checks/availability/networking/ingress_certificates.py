@@ -24,7 +24,8 @@ from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.durations import DAY
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, RequestError
 from pytest_k8sha.core.finding import Finding, Subject, ref_of
-from pytest_k8sha.core.kubernetes.objects import Object, namespace_of, value_at
+from pytest_k8sha.core.kubernetes.endpoints import load_balancer_addresses
+from pytest_k8sha.core.kubernetes.objects import namespace_of
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.network import api_only
 from pytest_k8sha.core.registry import ExtensionPoint
@@ -38,6 +39,7 @@ from pytest_k8sha.models.workloads.model import subject
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge
 
 AT_ONCE = 8
@@ -205,8 +207,7 @@ def of(ingress: Object, controller: str = "") -> Iterator[TlsHost]:
         for rule in spec.get("rules") or [{}]:
             secrets_by_host.setdefault(rule.get("host") or "", default_secrets)
 
-    load_balancers = value_at(ingress, "status.loadBalancer.ingress") or [{}]
-    address = str(load_balancers[0].get("ip") or load_balancers[0].get("hostname") or "")
+    address = next(iter(load_balancer_addresses(ingress)), "")
     for host, secrets in secrets_by_host.items():
         name = Subject(subject(ingress), ingress)
         yield TlsHost(

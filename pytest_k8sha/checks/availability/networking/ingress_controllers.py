@@ -1,4 +1,4 @@
-"""Requests through an Ingress succeed while a replica of its controller is lost.
+"""Finds the controller of an Ingress, and the address at which requests reach it.
 
 Works with any ingress controller: a `Finder` locates its Service, and the requests follow the first rule of the
 Ingress.
@@ -7,23 +7,18 @@ Ingress.
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.availability.disruptions.replica_loss import (
-    ReplicaFault,
-    ServiceProbe,
-    lose_replicas,
-)
-from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
+from pytest_k8sha.checks.availability.disruptions.replica_loss import ServiceProbe
+from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.finding import Subject
-from pytest_k8sha.core.kubernetes.objects import Object, annotations_of, labels_of, value_at
+from pytest_k8sha.core.kubernetes.endpoints import load_balancer_addresses
+from pytest_k8sha.core.kubernetes.objects import Object, annotations_of, labels_of
 from pytest_k8sha.core.kubernetes.ports import protocol_of
 from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.experiments.probes.node_ports import address_of
 from pytest_k8sha.experiments.probes.node_tunnel import with_route
 from pytest_k8sha.experiments.probes.target import Target
-from pytest_k8sha.models.routes import route_apis
 from pytest_k8sha.models.routes.ingress_classes import SERVICE, chart_labels, class_of, classes
 from pytest_k8sha.models.routes.service_frontends import PATH
 from pytest_k8sha.models.workloads.model import Inventory, subject
@@ -31,7 +26,6 @@ from pytest_k8sha.models.workloads.model import Inventory, subject
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.verdicts.judge import Judge
-    from pytest_k8sha.experiments.probes.traffic_thresholds import TrialThreshold
     from pytest_k8sha.models.routes.ingress_classes import Finder
 
 RATE = 10.0
@@ -50,8 +44,8 @@ def find_by_annotation(services: Sequence[Object], ingress: Object, kind: Object
 
 def find_by_address(services: Sequence[Object], ingress: Object, kind: Object) -> Object | None:  # noqa: ARG001
     """Finds the Service by the load-balancer address in the status of the Ingress."""
-    addresses = _load_balancer_addresses(ingress)
-    return next((s for s in services if addresses & _load_balancer_addresses(s)), None)
+    addresses = set(load_balancer_addresses(ingress))
+    return next((s for s in services if addresses.intersection(load_balancer_addresses(s))), None)
 
 
 def find_by_labels(services: Sequence[Object], ingress: Object, kind: Object) -> Object | None:  # noqa: ARG001
@@ -73,22 +67,6 @@ FINDERS: tuple[Finder, ...] = (find_by_annotation, find_by_address, find_by_labe
 """Tried in this order, after the finders that plugins add with ``pytest_k8sha_ingress_finders``."""
 
 
-def _load_balancer_addresses(obj: Object) -> set[str]:
-    return {
-        str(e.get("ip") or e.get("hostname"))
-        for e in value_at(obj, "status.loadBalancer.ingress") or []
-    }
-
-
-@dataclass(frozen=True)
-class ServedIngress:
-    """An Ingress, the Service of its controller, and the target of the requests."""
-
-    ingress: Object
-    service: Object
-    target: Target
-
-
 def controller(
     services: Sequence[Object], ingress: Object, kind: Object, more: Iterable[Finder] = ()
 ) -> Object | None:
@@ -103,8 +81,8 @@ def controller(
 
 def served_ingresses(
     cluster: Cluster, judge: Judge, inventory: Inventory, more: Sequence[Finder] = ()
-) -> list[ServedIngress]:
-    """Returns the Ingresses whose controller is reachable from this machine, and reports the others."""
+) -> list[ServiceProbe]:
+    """Returns a probe for each Ingress whose controller this machine reaches, and reports the others."""
     services = cluster.resource("v1", "Service").list()
     kinds = classes(cluster)
     reachable = []
@@ -127,7 +105,7 @@ def served_ingresses(
 
         try:
             target = _request_target(cluster, inventory, ingress, service)
-            reachable.append(ServedIngress(ingress, service, target))
+            reachable.append(ServiceProbe(Subject(ingress), service, target, RATE, TIMEOUT))
         except Inconclusive as error:
             judge.inconclusive(ingress, error.problem)
     return reachable
@@ -161,29 +139,3 @@ def _request_target(
         verify=False,
     )
     return with_route(cluster, inventory.nodes, target)
-
-
-def skip_routes(cluster: Cluster, judge: Judge, namespaces: Sequence[str]) -> None:
-    """Reports the Gateway API routes as skipped, because `lose_replica` sends no requests to them."""
-    reason = "the trial sends requests through Ingresses only, not through routes"
-    judge.add(route_apis.skipped(cluster, namespaces, reason))
-
-
-def lose_replica(
-    cluster: Cluster,
-    judge: Judge,
-    inventory: Inventory,
-    threshold: TrialThreshold,
-    more: Sequence[Finder] = (),
-) -> None:
-    """Kills the pods of each ingress controller in turn, while sending requests to every Ingress that it serves.
-
-    The finders in ``more`` are tried before `FINDERS`. Raises `NotEvaluated` if there is no Ingress.
-    """
-    if not inventory.ingresses:
-        raise NotEvaluated("there is no Ingress")
-    observed = [
-        ServiceProbe(Subject(served.ingress), served.service, served.target, RATE, TIMEOUT)
-        for served in served_ingresses(cluster, judge, inventory, more)
-    ]
-    lose_replicas(cluster, judge, observed, threshold, ReplicaFault("ingress", "kill"))

@@ -6,8 +6,11 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.checks.availability import control_sets
+from pytest_k8sha.checks.availability.disruptions.replica_loss import ReplicaFault, lose_replicas
 from pytest_k8sha.checks.availability.networking import ingress_controllers
 from pytest_k8sha.core.catalogue.declaration import Cause, check
+from pytest_k8sha.models.routes import route_apis
+from pytest_k8sha.models.workloads.results import require
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
@@ -53,7 +56,11 @@ def check_replica_loss(
     address in the Ingress status, or by the labels of well-known charts. A plugin's own finder
     takes precedence.
     """
-    ingress_controllers.skip_routes(cluster, judge, namespaces)
-    ingress_controllers.lose_replica(
-        cluster, judge, current_inventory, thresholds["ingress"], ingress_finders
+    reason = "the trial sends requests through Ingresses only, not through routes"
+    judge.add(route_apis.skipped(cluster, namespaces, reason))
+    require(current_inventory.ingresses, "Ingress")
+
+    reachable = ingress_controllers.served_ingresses(
+        cluster, judge, current_inventory, ingress_finders
     )
+    lose_replicas(cluster, judge, reachable, thresholds["ingress"], ReplicaFault("ingress", "kill"))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
@@ -10,7 +10,7 @@ from pytest_k8sha.checks.availability.control_sets import RECOVERY
 from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.catalogue.declaration import Cause, check
-from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated, WaitTimeout
+from pytest_k8sha.core.errors import Inconclusive, K8shaError, WaitTimeout
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
@@ -23,8 +23,7 @@ from pytest_k8sha.models.routes.network_components import (
     FLOW_RELAYS,
     NETWORK_COMPONENTS,
     FlowRelay,
-    replicas_of,
-    served,
+    installed,
 )
 
 if TYPE_CHECKING:
@@ -32,7 +31,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.probes.traffic_thresholds import Thresholds
-    from pytest_k8sha.models.routes.network_components import NetworkComponent, Replicas
+    from pytest_k8sha.models.routes.network_components import Replicas
 
 MAX_NODES = 20
 """The number of nodes that get new pods."""
@@ -80,13 +79,8 @@ def check_replica_loss(
     measured time. Typha closes its connections on SIGTERM, so the agents also notice a lost node
     later.
     """
-    lose_replicas(cluster, judge, namespace, thresholds["network"].within)
-
-
-def lose_replicas(cluster: ConnectedCluster, judge: Judge, namespace: str, limit: float) -> None:
-    """Tests each component. Each change must happen within ``limit`` seconds. The probe pods are created in
-    the run's ``namespace``."""
-    for replicas in _installed_components(cluster, NETWORK_COMPONENTS):
+    limit = thresholds["network"].within
+    for replicas in installed(cluster, NETWORK_COMPONENTS):
         try:
             _require_ready(replicas)
             if len(replicas.pods) == 1:
@@ -104,20 +98,6 @@ def lose_replicas(cluster: ConnectedCluster, judge: Judge, namespace: str, limit
                 _lose_each_replica(network, judge, replicas, limit)
         except K8shaError as error:
             judge.inconclusive(_subject(replicas), str(error))
-
-
-def _installed_components(
-    cluster: ConnectedCluster, components: Iterable[NetworkComponent]
-) -> list[Replicas]:
-    """Returns the replicas of each component that the cluster runs. Raises `NotEvaluated` if it runs none."""
-    candidates = served(cluster, components)
-    installed = [
-        replicas for component in candidates for replicas in replicas_of(cluster, component)
-    ]
-    if not installed:
-        names = " or ".join(component.name for component in candidates)
-        raise NotEvaluated(f"there is no {names or 'known network add-on'}")
-    return installed
 
 
 def _require_ready(replicas: Replicas) -> None:
@@ -300,12 +280,8 @@ def check_relay_loss(cluster: ConnectedCluster, thresholds: Thresholds, judge: J
     has a ready agent, and the restarted one must connect to all of them again. The check runs
     `hubble list nodes` in the pod of an agent, so it is inconclusive if the relay serves TLS.
     """
-    lose_relays(cluster, judge, thresholds["network"].within)
-
-
-def lose_relays(cluster: ConnectedCluster, judge: Judge, limit: float) -> None:
-    """Stops one replica of each relay and starts it again. It must reach all nodes within ``limit`` seconds."""
-    for replicas in _installed_components(cluster, FLOW_RELAYS):
+    limit = thresholds["network"].within
+    for replicas in installed(cluster, FLOW_RELAYS):
         try:
             _require_ready(replicas)
             with ClusterLock(cluster, "network", RESTART_TIMEOUT):

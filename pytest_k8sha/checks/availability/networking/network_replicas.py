@@ -12,10 +12,8 @@ from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.models.routes.network_components import (
     FLOW_RELAYS,
     NETWORK_COMPONENTS,
-    replicas_of,
-    served,
+    installed,
 )
-from pytest_k8sha.models.workloads.results import require
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
@@ -42,13 +40,9 @@ def check_replicas(cluster: Cluster, judge: Judge) -> None:
     - a Hubble Relay without a ready replica;
     - a component with all replicas on one node.
     """
-    components = served(cluster, [*NETWORK_COMPONENTS, *FLOW_RELAYS])
-    installed = [
-        replicas for component in components for replicas in replicas_of(cluster, component)
-    ]
-    require(installed, " or ".join(component.name for component in components))
+    components = installed(cluster, [*NETWORK_COMPONENTS, *FLOW_RELAYS])
     nodes = len(cluster.snapshot.current("v1", "Node"))
-    judge.add(evaluate(replicas, nodes) for replicas in installed)
+    judge.add(evaluate(replicas, nodes) for replicas in components)
 
 
 def evaluate(replicas: Replicas, nodes: int) -> Finding:

@@ -281,17 +281,7 @@ def check_network_agents(
     - If this machine cannot reach the node, as with Docker Desktop, a pod on another node tests the
       policy, and the established connection is inconclusive.
     """
-    check_agent_replacement(cluster, judge, namespace, thresholds["agents"])
-
-
-def check_agent_replacement(
-    cluster: Cluster, judge: Judge, namespace: str, threshold: TrialThreshold
-) -> None:
-    """Kills all agents of one node at once (if the cluster can kill containers), then replaces them. The probe pods are
-    created in the run's ``namespace``.
-
-    Raises `NotEvaluated` if no known agent runs, and `Inconclusive` if nothing can reach the node.
-    """
+    threshold = thresholds["agents"]
     node, node_agents = choose(cluster)
     name = node["metadata"]["name"]
     rows = list[dict[str, str]]()

@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.probes.availability import Probe
-    from pytest_k8sha.experiments.probes.traffic_thresholds import Thresholds, TrialThreshold
+    from pytest_k8sha.experiments.probes.traffic_thresholds import Thresholds
     from pytest_k8sha.models.routes.service_frontends import ServiceFrontend
     from pytest_k8sha.models.workloads.model import Inventory
 
@@ -84,18 +84,9 @@ def check_session_affinity(
     Clients are distinguished by their address, and this machine has only one. Cookie-based affinity
     is not tested.
     """
-    delete_session_pods(cluster, judge, current_inventory, thresholds["sessions"])
-
-
-def delete_session_pods(
-    cluster: Cluster, judge: Judge, inventory: Inventory, threshold: TrialThreshold
-) -> None:
-    """For each workload with session affinity, deletes a pod that does not serve the client, then the one that does.
-
-    Raises `NotEvaluated` if no Service has session affinity.
-    """
+    threshold = thresholds["sessions"]
     frontends: dict[str, ServiceFrontend] = {}
-    for frontend in service_frontends.fronts(inventory):
+    for frontend in service_frontends.fronts(current_inventory):
         if frontend.sticky:  # two clients of one workload could occupy all its pods
             frontends.setdefault(str(frontend.workload), frontend)
 

@@ -134,24 +134,15 @@ def check_data_persistence(
     A node-local volume binds its pod to that node. The check does not test that a claim survives
     the loss of its node.
     """
-    check_data_after_restart(cluster, judge, current_inventory, thresholds["storage"])
-
-
-def check_data_after_restart(
-    cluster: Cluster, judge: Judge, inventory: Inventory, threshold: TrialThreshold
-) -> None:
-    """Deletes one pod of each workload that has data, and checks that the replacement can read what the pod wrote.
-
-    Raises `NotEvaluated` if no workload has data.
-    """
-    with_data = [workload for workload in inventory.scalable if any(places(workload))]
+    threshold = thresholds["storage"]
+    with_data = [workload for workload in current_inventory.scalable if any(places(workload))]
     if not with_data:
         raise NotEvaluated(
             f"no workload has a claim, or names its data directory in the annotation {DATA_ANNOTATION}"
         )
 
     candidates = []
-    for target in choose_targets(inventory):
+    for target in choose_targets(current_inventory):
         for location in places(target.workload):
             candidates.append((target, location))
     report_untouched(judge, with_data, [target for target, _ in candidates])
@@ -194,9 +185,9 @@ def _report_not_replaced(
     judge: Judge, target: PodTarget, recorder: StateRecorder, threshold: TrialThreshold
 ) -> None:
     problem = f"{target.name} was deleted, and no replacement became ready"
-    troubles = {pod.trouble for pod in recorder.last.of(target.workload) if pod.trouble}
+    troubles = recorder.last.troubles(target.workload)
     if troubles:
-        problem = f"{problem}: {'; '.join(sorted(troubles))}"
+        problem = f"{problem}: {troubles}"
 
     judge.failed(
         target.workload,

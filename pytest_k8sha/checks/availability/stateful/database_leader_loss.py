@@ -30,7 +30,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.experiments.databases.operators import Database
     from pytest_k8sha.experiments.probes.traffic_thresholds import Thresholds, TrialThreshold
 
-FAULT_DESCRIPTIONS = faults.DESCRIPTIONS
 
 _FENCING = "Replicate synchronously, or make a primary stop accepting writes before another one can be promoted."
 

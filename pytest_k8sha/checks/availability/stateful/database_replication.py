@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.catalogue.declaration import Cause, check
@@ -83,12 +83,7 @@ def check_replication(databases: list[Database], judge: Judge) -> None:
     In `cluster.check_databases`, no fault is injected if this check finds no database with a
     primary and its replicas.
     """
-    follow(judge, databases)
-
-
-def follow(judge: Judge, systems: Sequence[Database]) -> None:
-    """Checks that each database has one leader and a replica, and that each write reaches every replica in time."""
-    for database in systems:
+    for database in databases:
         try:
             if isinstance(database, PodDatabase) and (reason := database.exemption()):
                 judge.skipped(database, reason)

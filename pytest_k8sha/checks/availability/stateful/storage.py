@@ -118,15 +118,7 @@ def report_problems(
 def check_plugin_storage(
     cluster: ConnectedCluster, storage_systems: list[StorageHealthRule], judge: Judge
 ) -> None:
-    judge_plugged(judge, cluster, storage_systems)
-
-
-def judge_plugged(
-    judge: Judge, cluster: ConnectedCluster, systems: Sequence[StorageHealthRule]
-) -> None:
-    """Runs `judge_all` for the systems that plugins add. Raises `NotEvaluated` if no plugin adds one."""
-    if not systems:
-        raise NotEvaluated(
-            "no plugin adds a storage system", remedy="the hook pytest_k8sha_storage_systems"
-        )
-    judge_all(judge, cluster, systems)
+    if not storage_systems:
+        remedy = "the hook pytest_k8sha_storage_systems"
+        raise NotEvaluated("no plugin adds a storage system", remedy=remedy)
+    judge_all(judge, cluster, storage_systems)

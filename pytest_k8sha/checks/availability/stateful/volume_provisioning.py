@@ -67,14 +67,7 @@ def check_claims(cluster: Cluster, namespace: str, thresholds: Thresholds, judge
     """The check claims a volume of each default StorageClass, writes to it, and reads it from a pod
     that prefers another node.
     """
-    judge_classes(cluster, judge, namespace, thresholds["storage"])
-
-
-def judge_classes(
-    cluster: Cluster, judge: Judge, namespace: str, threshold: TrialThreshold
-) -> None:
-    """Creates a claim of each default class in the run's ``namespace``, and two pods that use it one after the other,
-    on different nodes if possible."""
+    threshold = thresholds["storage"]
     names = defaults(cluster)
     image = tenant_pods.ensure_image(cluster)
     parallel_map(

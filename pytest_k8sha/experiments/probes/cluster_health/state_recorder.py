@@ -100,6 +100,10 @@ class ClusterState:
         """Returns the pods of a workload that are ready and not being deleted."""
         return [pod for pod in self.of(workload) if pod.ready and not pod.leaving]
 
+    def troubles(self, workload: Workload) -> str:
+        """Says what keeps the pods of a workload from being ready, or is empty."""
+        return "; ".join(sorted({pod.trouble for pod in self.of(workload) if pod.trouble}))
+
 
 class StateRecorder(Poller):
     """Records the state of a cluster in a thread, from `__enter__` to `__exit__`."""

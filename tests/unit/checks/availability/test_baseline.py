@@ -73,7 +73,7 @@ def test_nine_of_ten_requests_are_answered(
     monkeypatch.setattr(Answered, "fails", fails)
     monkeypatch.setattr(baseline, "Traffic", Answered)
     judge = Judge()
-    baseline.probe_services(CLUSTER, judge, shop(door()), THRESHOLD)
+    baseline.check_services(CLUSTER, shop(door()), {"calm": THRESHOLD}, judge)
     assert [(f.subject, f.verdict) for f in judge.findings] == [("Service shop/web", verdict)]
 
 
@@ -99,8 +99,11 @@ def test_a_blip_at_first_is_no_verdict(
 
     monkeypatch.setattr(baseline, "Traffic", Growing)
     judge = Judge()
-    baseline.probe_services(
-        CLUSTER, judge, shop(door()), traffic_thresholds.TrialThreshold(threshold, 60.0, "a test")
+    baseline.check_services(
+        CLUSTER,
+        shop(door()),
+        {"calm": traffic_thresholds.TrialThreshold(threshold, 60.0, "a test")},
+        judge,
     )
     assert judge.conclude()[0] is Verdict.PASSED, judge.findings
 
@@ -121,11 +124,11 @@ def test_too_few_answers_are_no_pass(monkeypatch: pytest.MonkeyPatch) -> None:
     """A demand that takes a thousand requests is waited for, and then open."""
     monkeypatch.setattr(baseline, "Traffic", Answered)
     judge = Judge()
-    baseline.probe_services(
+    baseline.check_services(
         CLUSTER,
-        judge,
         shop(door()),
-        traffic_thresholds.TrialThreshold("availability >= 99.9%", 60.0, "a test"),
+        {"calm": traffic_thresholds.TrialThreshold("availability >= 99.9%", 60.0, "a test")},
+        judge,
     )
     assert judge.conclude()[0] is Verdict.INCONCLUSIVE
     assert "at least 1000 are needed" in judge.findings[0].seen
@@ -136,7 +139,7 @@ def test_connections_alone_show_no_answer(monkeypatch: pytest.MonkeyPatch) -> No
     waited for."""
     monkeypatch.setattr(baseline, "Traffic", Answered)
     judge = Judge()
-    baseline.probe_services(CLUSTER, judge, shop(door(), path=""), THRESHOLD)
+    baseline.check_services(CLUSTER, shop(door(), path=""), {"calm": THRESHOLD}, judge)
     assert judge.conclude()[0] is Verdict.INCONCLUSIVE
     assert service_frontends.PATH in judge.findings[0].seen
 
@@ -152,12 +155,12 @@ def test_services_without_an_address_or_a_workload_are_named(
         door("resting", "resting"),
     ]
     judge = Judge()
-    baseline.probe_services(CLUSTER, judge, shop(*left), THRESHOLD)
+    baseline.check_services(CLUSTER, shop(*left), {"calm": THRESHOLD}, judge)
     assert {f.verdict for f in judge.findings} == {Verdict.NOT_EVALUATED}
     assert len(judge.findings) == len(left)
     assert judge.conclude()[0] is Verdict.NOT_EVALUATED
     with pytest.raises(NotEvaluated, match="no Service"):
-        baseline.probe_services(CLUSTER, judge, inventory(workload()), THRESHOLD)
+        baseline.check_services(CLUSTER, inventory(workload()), {"calm": THRESHOLD}, judge)
 
 
 def test_all_pods_have_their_turn() -> None:
@@ -190,6 +193,6 @@ def test_below_the_ceiling_no_twin_is_made() -> None:
     resource = SimpleNamespace(list=list, create=refuse)
     cluster: Any = SimpleNamespace(resource=lambda *_: resource)
     judge = Judge()
-    baseline.probe_services(cluster, judge, shop(door()), THRESHOLD)
+    baseline.check_services(cluster, shop(door()), {"calm": THRESHOLD}, judge)
     assert judge.conclude()[0] is Verdict.INCONCLUSIVE
     assert "above the ceiling of east" in judge.findings[0].seen

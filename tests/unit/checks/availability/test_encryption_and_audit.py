@@ -44,7 +44,7 @@ def test_one_api_server_that_does_not_encrypt_is_found(monkeypatch: pytest.Monke
     found = [control_plane.Endpoint(name, 6443, name) for name in "abc"]
     monkeypatch.setattr(control_plane, "endpoints", lambda _: found)
     cluster: Any = SimpleNamespace(client=store, etcd=store, run=SimpleNamespace(secrets=set()))
-    encryption_and_audit.encryption(cluster, judge, "shop")
+    encryption_and_audit.check_encryption(cluster, "shop", judge)
     verdicts = {f.subject.rpartition("API server ")[2]: f.verdict for f in judge.findings}
     assert verdicts == {
         "a:6443": Verdict.PASSED,

@@ -42,7 +42,9 @@ def rehearsed(
     monkeypatch.setattr(eviction, "evict", evict)
     monkeypatch.setattr(eviction, "_refreshed", lambda *_: inventory(WEB, pods=now))
     judge = Judge()
-    eviction.rehearse(Any, judge, inventory(WEB, pods=before or pods(WEB, "node-0", "node-1")))  # type: ignore[arg-type]
+    eviction.check_evictions(
+        Any, inventory(WEB, pods=before or pods(WEB, "node-0", "node-1")), judge
+    )  # type: ignore[arg-type]
     return judge
 
 
@@ -84,7 +86,7 @@ def test_a_busy_server_says_nothing_of_the_budget(monkeypatch: pytest.MonkeyPatc
 
     monkeypatch.setattr(eviction, "evict", evict)
     judge = Judge()
-    eviction.rehearse(Any, judge, inventory(WEB, pods=pods(WEB, "node-0")))  # type: ignore[arg-type]
+    eviction.check_evictions(Any, inventory(WEB, pods=pods(WEB, "node-0")), judge)  # type: ignore[arg-type]
     assert judge.conclude()[0] is Verdict.INCONCLUSIVE
 
 
@@ -118,6 +120,6 @@ def test_new_budgets_are_waited_for_together(counted: float, verdict: Verdict) -
     there = [pod for one in many for pod in pods(one, "node-0")]
     cluster: Any = SimpleNamespace(client=SimpleNamespace(request=request))
     judge = Judge()
-    eviction.rehearse(cluster, judge, inventory(*many, pods=there))
+    eviction.check_evictions(cluster, inventory(*many, pods=there), judge)
     assert [finding.verdict for finding in judge.findings] == [verdict] * 4
     assert begun.spent < eviction.COUNTED + 5

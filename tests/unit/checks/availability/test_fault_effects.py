@@ -22,7 +22,7 @@ from pytest_k8sha.checks.availability.networking import cluster_dns, sessions
 from pytest_k8sha.core.errors import NotEvaluated, TransportError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
-from pytest_k8sha.experiments.faults import faults
+from pytest_k8sha.experiments.faults import faults, out_of_service
 from pytest_k8sha.experiments.faults.engine import Plan
 from pytest_k8sha.experiments.faults.engine import Target as Hit
 from pytest_k8sha.experiments.faults.engines.pods import PodsEngine
@@ -196,7 +196,7 @@ def test_questions_end_before_the_name_server_is_whole_again(
         cluster_dns, "find", lambda _: cluster_dns.NameServer(service(), [standing("dns")])
     )
     monkeypatch.setattr(cluster_dns, "dns_probe", lambda *_: nullcontext(probe))
-    cluster_dns.lose_pod(Cluster.__new__(Cluster), Judge(), traffic_thresholds.DEFAULTS["names"])
+    cluster_dns.check_pod_loss(Cluster.__new__(Cluster), traffic_thresholds.DEFAULTS, Judge())
     assert probe.log == ["held", "halted", "recovered"]
 
 
@@ -240,7 +240,7 @@ def test_a_name_waits_only_after_an_eviction(
     )
     there.shares, there.declared = [node_loss.AffectedWorkload(ledger, [first], tolerated)], 80.0
     judge = Judge()
-    node_loss.judge_names(judge, there)
+    node_loss.check_pod_identity(there, judge)
     assert judge.conclude()[0] is verdict, judge.findings
     assert says in judge.findings[0].seen
 
@@ -261,7 +261,7 @@ def test_a_name_is_watched_until_the_declaration(until: int, verdict: Verdict) -
     )
     there.shares, there.declared = [node_loss.AffectedWorkload(ledger, [first], 2.0)], 80.0
     judge = Judge()
-    node_loss.judge_names(judge, there)
+    node_loss.check_pod_identity(there, judge)
     assert judge.conclude()[0] is verdict, judge.findings
 
 
@@ -277,7 +277,7 @@ def test_a_second_pod_of_a_name_is_a_breach_however_late() -> None:
     )
     there.shares, there.declared = [node_loss.AffectedWorkload(ledger, [first], 2.0)], 80.0
     judge = Judge()
-    node_loss.judge_names(judge, there)
+    node_loss.check_pod_identity(there, judge)
     assert detection.failures(judge) == [("StatefulSet shop/ledger", "duplicate-pod")]
 
 
@@ -287,21 +287,21 @@ def test_a_declaration_whose_answer_was_lost_is_taken_back() -> None:
 
     def patch(_: str, change: dict[str, Any]) -> None:
         spec.update(change["spec"])
-        if node_loss.OUT_OF_SERVICE in spec["taints"]:
+        if out_of_service.TAINT in spec["taints"]:
             raise TransportError(
                 "timeout", method="PATCH", path="/api/v1/nodes/node-1", cause="no answer"
             )
 
+    def find(_: str) -> dict[str, Any]:
+        return {"metadata": {"resourceVersion": "1"}, "spec": dict(spec)}
+
     cluster: Any = SimpleNamespace(
-        resource=lambda *_: SimpleNamespace(get=lambda _: {"spec": dict(spec)}, patch=patch),
+        resource=lambda *_: SimpleNamespace(find=find, patch=patch),
         guard=SimpleNamespace(journal=None),
         journal=None,
     )
-    there = node_loss.NodeLossResult(
-        "node-1", THRESHOLD, Traffic(Cluster.__new__(Cluster), [], THRESHOLD), recorded()
-    )
-    with pytest.raises(TransportError), node_loss._tainted_out_of_service(cluster, there):
-        pytest.fail("the block must not begin")
+    with out_of_service.tainted(cluster, "node-1"):
+        assert out_of_service.TAINT in spec["taints"]
     assert spec == {"taints": [{"key": "dedicated"}]}
 
 
@@ -501,7 +501,7 @@ def test_an_autoscaler_may_miss_its_metrics_once(monkeypatch: pytest.MonkeyPatch
     monkeypatch.setattr(scaling, "_POLL_INTERVAL", 0.01)
     monkeypatch.setattr(scaling, "_can_scale_up", lambda _, one: idle.append(one.inactive))
     found = inventory(web, services=[service(clusterIP="10.96.0.7")], autoscalers=[scaler()])
-    scaling.scale(cluster, Judge(), found, THRESHOLD)
+    scaling.check_autoscaling(cluster, found, {"scale": THRESHOLD}, Judge())
     assert idle == [""]
 
 

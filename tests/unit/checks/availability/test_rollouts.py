@@ -145,8 +145,8 @@ def test_the_old_replicas_serve_on(
     web = workload(replicas=2, selector={"matchLabels": {"app": "web"}})
     within = 30.0 if verdict is not Verdict.INCONCLUSIVE else 0.5
     found = inventory(web, services=[service(clusterIP="10.96.0.7")])
-    rolling_update.roll_out_unpullable_image(
-        cluster, judge, found, TrialThreshold("", within, "a test")
+    rolling_update.check_unpullable_image(
+        cluster, found, {"image": TrialThreshold("", within, "a test")}, judge
     )
     stayed, back = (f for f in judge.findings if f.subject == "Deployment shop/web")
     assert stayed.verdict is verdict, stayed
@@ -184,9 +184,10 @@ def test_a_policy_that_refuses_leaves_the_deployment_open(monkeypatch: pytest.Mo
     world.refuses = refusal(403)
     web = workload(replicas=2, selector={"matchLabels": {"app": "web"}})
     found = inventory(web, services=[service(clusterIP="10.96.0.7")])
-    for trial in (rolling_update.roll_out_unpullable_image, rolling_update.update):
+    thresholds = dict.fromkeys(("image", "update"), TrialThreshold("", 1.0, "a test"))
+    for trial in (rolling_update.check_unpullable_image, rolling_update.check_rollout):
         judge = Judge()
-        trial(staged(world, monkeypatch), judge, found, TrialThreshold("", 1.0, "a test"))
+        trial(staged(world, monkeypatch), found, thresholds, judge)
         assert judge.conclude()[0] is Verdict.INCONCLUSIVE
         [open_, users] = judge.findings
         assert (open_.subject, open_.verdict) == ("Deployment shop/web", Verdict.INCONCLUSIVE)
@@ -235,8 +236,8 @@ def test_a_stateful_set_is_left_alone() -> None:
     ledger = workload("ledger", kind="StatefulSet")
     cluster: Any = nobody
     found = inventory(ledger, services=[service("ledger", "ledger", clusterIP="10.96.0.7")])
-    rolling_update.roll_out_unpullable_image(
-        cluster, judge, found, TrialThreshold("", 1.0, "a test")
+    rolling_update.check_unpullable_image(
+        cluster, found, {"image": TrialThreshold("", 1.0, "a test")}, judge
     )
     assert judge.conclude()[0] is Verdict.NOT_EVALUATED
     assert "for ever" in judge.findings[0].seen
@@ -250,7 +251,7 @@ def test_a_partitioned_stateful_set_is_skipped(partition: int) -> None:
     served = inventory(web, services=[service(clusterIP="10.96.0.7")])
     judge = Judge()
 
-    rolling_update.update(None, judge, served, TrialThreshold("", 1.0, "a test"))
+    rolling_update.check_rollout(None, served, {"update": TrialThreshold("", 1.0, "a test")}, judge)
 
     [finding] = judge.findings
     assert finding.verdict is Verdict.NOT_EVALUATED

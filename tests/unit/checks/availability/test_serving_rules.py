@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
+from unittest import mock
 
 import pytest
 
@@ -18,7 +19,10 @@ from pytest_k8sha.checks.availability.disruptions import (
     scaling,
     zones,
 )
-from pytest_k8sha.checks.availability.networking import ingress_controllers, sessions
+from pytest_k8sha.checks.availability.networking import (
+    ingress_replica_loss,
+    sessions,
+)
 from pytest_k8sha.checks.availability.stateful import data_persistence
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
 from pytest_k8sha.core.kubernetes.well_known_labels import CONTROL_PLANE
@@ -34,7 +38,7 @@ from pytest_k8sha.experiments.probes.cluster_health.state_recorder import Cluste
 from pytest_k8sha.experiments.probes.cluster_health.transition import ObservedTransition
 from pytest_k8sha.experiments.probes.target import Target
 from pytest_k8sha.experiments.probes.traffic import Traffic
-from pytest_k8sha.models.routes import service_frontends
+from pytest_k8sha.models.routes import route_apis, service_frontends
 from pytest_k8sha.models.routes.service_frontends import ServiceFrontend
 from pytest_k8sha.results.html.timeline import Timeline
 from tests import detection
@@ -77,48 +81,51 @@ def unconnected_cluster():
     return Cluster.__new__(Cluster)
 
 
-DISRUPTIONS: list[tuple[Any, str]] = [
-    (baseline.probe_services, "calm"),
-    (rolling_update.update, "update"),
-    (rolling_update.roll_out_unpullable_image, "image"),
-    (pod_loss.remove, "delete"),
-    (pod_loss.unready, "unready"),
-    (sessions.delete_session_pods, "sessions"),
-    (data_persistence.check_data_after_restart, "storage"),
-    (ingress_controllers.lose_replica, "ingress"),
-    (scaling.scale, "scale"),
-    (zones.lose, "zone"),
-    (lambda cluster, _, objects, threshold: draining.drain(cluster, objects, threshold), "drain"),
-    (
-        lambda cluster, _, objects, threshold: node_loss.kubelet(cluster, objects, threshold),
-        "kubelet",
+def lose_ingress_replica(cluster, objects, thresholds, judge):
+    with mock.patch.object(route_apis, "skipped", return_value=[]):
+        ingress_replica_loss.check_replica_loss(cluster, objects, thresholds, judge, [], [])
+
+
+DISRUPTIONS: dict[str, Any] = {
+    "calm": baseline.check_services,
+    "update": rolling_update.check_rollout,
+    "image": rolling_update.check_unpullable_image,
+    "delete": pod_loss.check_pod_deletion,
+    "unready": pod_loss.check_unresponsive_pod,
+    "sessions": sessions.check_session_affinity,
+    "storage": data_persistence.check_data_persistence,
+    "ingress": lose_ingress_replica,
+    "scale": scaling.check_autoscaling,
+    "zone": lambda cluster, objects, limits, judge: zones.lose(
+        cluster, judge, objects, limits["zone"]
     ),
-]
+    "drain": lambda cluster, objects, limits, _: draining.drain(cluster, objects, limits["drain"]),
+    "kubelet": lambda cluster, objects, limits, _: node_loss.kubelet(
+        cluster, objects, limits["kubelet"]
+    ),
+}
 
 
-@pytest.mark.parametrize(("disrupt", "name"), DISRUPTIONS, ids=[name for _, name in DISRUPTIONS])
-def test_without_a_workload_no_fault_is_injected_and_nothing_passes(disrupt, name):
+@pytest.mark.parametrize("name", DISRUPTIONS)
+def test_without_a_workload_no_fault_is_injected_and_nothing_passes(name):
     judge = Judge()
     error = None
 
     try:
-        disrupt(UnusableCluster(), judge, inventory(), traffic_thresholds.DEFAULTS[name])
+        DISRUPTIONS[name](UnusableCluster(), inventory(), traffic_thresholds.DEFAULTS, judge)
     except NotEvaluated as raised:
         error = raised
 
     assert judge.conclude(error)[0] in {Verdict.NOT_EVALUATED, Verdict.INCONCLUSIVE}
 
 
-@pytest.mark.parametrize(
-    ("disrupt", "name"),
-    [(pod_loss.unready, "unready"), (data_persistence.check_data_after_restart, "storage")],
-)
-def test_a_workload_without_a_ready_pod_is_inconclusive(disrupt, name):
+@pytest.mark.parametrize("name", ["unready", "storage"])
+def test_a_workload_without_a_ready_pod_is_inconclusive(name):
     services = [service("ledger", "ledger", clusterIP="10.96.0.9")]
     objects = inventory(ledger(data="/data"), services=services)
     judge = Judge()
 
-    disrupt(UnusableCluster(), judge, objects, traffic_thresholds.DEFAULTS[name])
+    DISRUPTIONS[name](UnusableCluster(), objects, traffic_thresholds.DEFAULTS, judge)
 
     [finding] = judge.findings
 
@@ -126,15 +133,8 @@ def test_a_workload_without_a_ready_pod_is_inconclusive(disrupt, name):
     assert finding.verdict is Verdict.INCONCLUSIVE
 
 
-@pytest.mark.parametrize(
-    ("disrupt", "name"),
-    [
-        (pod_loss.remove, "delete"),
-        (pod_loss.unready, "unready"),
-        (data_persistence.check_data_after_restart, "storage"),
-    ],
-)
-def test_a_workload_that_is_scaled_to_zero_is_not_evaluated(disrupt, name):
+@pytest.mark.parametrize("name", ["delete", "unready", "storage"])
+def test_a_workload_that_is_scaled_to_zero_is_not_evaluated(name):
     """KEDA removes the last pod of an idle workload, although its autoscaler has minReplicas 1."""
     idle = ledger(data="/data")
     idle.obj["spec"]["replicas"] = 0
@@ -144,7 +144,7 @@ def test_a_workload_that_is_scaled_to_zero_is_not_evaluated(disrupt, name):
     objects = inventory(idle, autoscalers=[autoscaler], services=services)
 
     with pytest.raises(NotEvaluated):
-        disrupt(UnusableCluster(), Judge(), objects, traffic_thresholds.DEFAULTS[name])
+        DISRUPTIONS[name](UnusableCluster(), objects, traffic_thresholds.DEFAULTS, Judge())
 
 
 def web_with_sidecar_first():
@@ -339,7 +339,7 @@ def judge_drain(recovery=IN_TIME, **observed):
     drain.moved.append((workload("web"), ["web-1"], recovery))
     judge = Judge()
 
-    draining.judge_drain(judge, drain)
+    draining.check_drain(drain, judge)
 
     return judge
 

@@ -143,7 +143,7 @@ def test_the_tables_outlive_the_concurrent_writes(tmp_path: Path) -> None:
 )
 def test_a_lagging_replica_fails_the_check(lag: dict[str, str], verdict: Verdict) -> None:
     judge = Judge(rule="", remedy="")
-    database_replication.follow(judge, [discovered(Cart(lag=lag))])
+    database_replication.check_replication([discovered(Cart(lag=lag))], judge)
     assert [finding.verdict for finding in judge.findings] == [verdict]
 
 
