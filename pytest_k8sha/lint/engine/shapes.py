@@ -47,8 +47,8 @@ class Bundle:
         return sorted({*self.kinds, *self.unchecked})
 
 
-def read_bundle(data: dict[str, Any], group: str) -> Bundle:
-    """Builds a bundle from the compact schema notation, which has the keys ``kinds``, ``shapes`` and ``unchecked``.
+def read_bundle(data: dict[str, Any], group: str = "") -> Bundle:
+    """Builds a bundle from the compact schema notation, with the key ``kinds``, and maybe ``shapes`` and ``unchecked``.
 
     For example::
 
@@ -57,11 +57,13 @@ def read_bundle(data: dict[str, Any], group: str) -> Bundle:
             "+": [Common]           # also has the fields of the shape Common
             size!: int 1..100       # required, with bounds
             mode: one of lru lfu
+            extra:                  # any value
+            options: mapping        # with any fields
             hosts: [text]           # a list
             labels: {"*": text}     # a map
             backup: $Backup         # the shape Backup
     """
-    sources: dict[str, Any] = {**data["shapes"], **data["kinds"]}
+    sources: dict[str, Any] = {**data.get("shapes", {}), **data["kinds"]}
     shapes: dict[str, Shape] = {}
 
     def by_name(name: str) -> Shape:
@@ -74,6 +76,10 @@ def read_bundle(data: dict[str, Any], group: str) -> Bundle:
         return shapes[name]
 
     def build(source: Any) -> Shape:
+        if source is None:
+            return Shape("any")
+        if source == "mapping":
+            return Shape("object", open=True)
         if isinstance(source, list):
             return Shape("list", items=build(source[0]))
         if isinstance(source, dict):
@@ -100,7 +106,7 @@ def read_bundle(data: dict[str, Any], group: str) -> Bundle:
         return Shape("object", fields, frozenset(required))
 
     return Bundle(
-        {kind: by_name(kind) for kind in data["kinds"]}, frozenset(data["unchecked"]), group
+        {kind: by_name(kind) for kind in data["kinds"]}, frozenset(data.get("unchecked", ())), group
     )
 
 

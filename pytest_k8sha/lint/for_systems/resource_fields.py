@@ -16,15 +16,14 @@ from pytest_k8sha.lint.engine.shapes import Shape, read_bundle
 class ResourceFields:
     """A ``fields.yaml``.
 
-    It has the ``spec`` of each kind in the notation of `read_bundle`. A field without a value may have any type. Under
-    ``versions`` it has the apiVersion that each kind is described for. ``unserved`` has the remedy for each API group
-    that looks like the system's, and that nothing serves.
+    It has the ``spec`` of each kind in the notation of `read_bundle`. Under ``versions`` it has the apiVersion that
+    each kind is described for. ``unserved`` has the remedy for each API group that looks like the system's, and that
+    nothing serves.
     """
 
     def __init__(self, file: Path) -> None:
-        content = _with_any(yaml_io.load(file.read_text(), scalars="k8sha"))
-        self._data: dict[str, Any] = {"shapes": {}, "unchecked": [], **content}
-        self.unserved: Mapping[str, str] = content.get("unserved", {})
+        self._data: dict[str, Any] = yaml_io.load(file.read_text(), scalars="k8sha")
+        self.unserved: Mapping[str, str] = self._data.get("unserved", {})
 
     @property
     def versions(self) -> dict[str, str]:
@@ -38,7 +37,7 @@ class ResourceFields:
 
     @cached_property
     def specs(self) -> dict[str, Shape]:
-        return read_bundle(self._data, "").kinds
+        return read_bundle(self._data).kinds
 
 
 DESCRIBED_GROUPS: ExtensionPoint[str] = ExtensionPoint("LintSupport.described_groups", str)
@@ -71,12 +70,3 @@ def describe(version: str, kind: str) -> tuple[NotServed | None, Shape | None]:
                 return problem, entry.specs[kind]
             return None, entry.specs[kind] if entry.describes(version, kind) else None
     return None, None
-
-
-def _with_any(source: Any) -> Any:
-    """Returns the content of the file with the type ``any`` for each field without a value."""
-    if isinstance(source, dict):
-        return {name: _with_any(value) for name, value in source.items()}
-    if isinstance(source, list):
-        return [_with_any(item) for item in source]
-    return "any" if source is None else source

@@ -1,43 +1,29 @@
-"""Checks the names and types of the fields in a configuration file or custom resource against ``fields.toml``."""
+"""Applies the linter's schema check to one part of a configuration, such as a scrape job. See ``fields.yaml``."""
 
 from __future__ import annotations
 
-import tomllib
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core import yaml_io
 from pytest_k8sha.core.text import nearest
+from pytest_k8sha.core.yaml_io.tree import Node
+from pytest_k8sha.lint.engine import structure
+from pytest_k8sha.lint.engine.finding import Report
+from pytest_k8sha.lint.engine.shapes import Shape, read_bundle
 from pytest_k8sha.systems.prometheus import promql
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import FieldPath, Finding, Object, Rule
 
-_TYPES: dict[str, tuple[str, Callable[[object], bool]]] = {
-    "list": ("a list", lambda value: isinstance(value, list)),
-    "mappings": (
-        "a list of mappings",
-        lambda value: isinstance(value, list) and all(type(x) is dict for x in value),
-    ),
-    "mapping": ("a mapping", lambda value: isinstance(value, dict)),
-    "duration": (
-        "a duration such as 30s, 5m or 1h30m",
-        lambda value: promql.seconds(value) is not None or value == "" or "$" in str(value),
-    ),
-}
-
 
 @cache
-def types_by_part() -> dict[str, dict[str, str]]:
-    """The type of each field, by the name of the part that has it."""
-    parts = tomllib.loads(Path(__file__).with_suffix(".toml").read_text())
-    result: dict[str, dict[str, str]] = {}
-    for part, names_by_type in parts.items():
-        result[part] = {}
-        for field_type, names in names_by_type.items():
-            result[part].update(dict.fromkeys(names.split(), field_type))
-    return result
+def shapes() -> dict[str, Shape]:
+    """Returns the shape of each part by its name."""
+    text = Path(__file__).with_suffix(".yaml").read_text(encoding="utf-8")
+    return read_bundle(yaml_io.load(text, scalars="k8sha")).kinds
 
 
 def mappings(parent: Any, key: str) -> list[tuple[int, Object]]:
@@ -50,22 +36,45 @@ def mappings(parent: Any, key: str) -> list[tuple[int, Object]]:
 
 def check(value: Object, part: str, at: FieldPath, rule: Rule) -> Iterator[Finding]:
     """Yields the unknown fields and the values of a wrong type in one part of a configuration."""
-    types = types_by_part()[part]
+    shape = shapes()[part]
+    nodes = {}
     for name, below in value.items():
-        if name not in types:
-            is_discovery = part == "scrape job" and name.endswith("_sd_configs")
-            if not is_discovery:
-                yield _unknown_field(name, part, at / name, rule)
-        elif below is not None and types[name] in _TYPES:
-            expected, is_valid = _TYPES[types[name]]
-            if not is_valid(below):
-                message = f"{name} is not {expected}"
-                yield rule.failed("wrong-type", at / name, message, f"write {expected}")
+        if name in shape.fields and shape.fields[name].type == "duration":
+            if not _is_duration(below):
+                yield _wrong_type(name, "a duration such as 30s, 5m or 1h30m", at, rule)
+        elif not (part == "scrape job" and name.endswith("_sd_configs")):
+            nodes[name] = _as_node(name, below)
+
+    report = Report("")
+    structure.check(report, Node(nodes, "", (0, 0), (0, 0)), shape)
+    for name in dict.fromkeys(each.field for each in report.findings if each.severity == "error"):
+        if name not in shape.fields:
+            yield _unknown_field(name, part, at / name, rule)
+        elif shape.fields[name].items:
+            yield _wrong_type(name, "a list of mappings", at, rule)
+        else:
+            expected = "a list" if shape.fields[name].type == "list" else "a mapping"
+            yield _wrong_type(name, expected, at, rule)
+
+
+def _as_node(field: str, value: Any) -> Node:
+    """Returns a field for the schema check. A mapping in it is another part, so its fields are left out."""
+    if isinstance(value, list):
+        value = [_as_node(field, item) for item in value]
+    return Node({} if isinstance(value, dict) else value, field, (0, 0), (0, 0))
+
+
+def _is_duration(value: object) -> bool:
+    return value in (None, "") or "$" in str(value) or promql.seconds(value) is not None
+
+
+def _wrong_type(name: str, expected: str, at: FieldPath, rule: Rule) -> Finding:
+    return rule.failed("wrong-type", at / name, f"{name} is not {expected}", f"write {expected}")
 
 
 def _unknown_field(name: str, part: str, at: FieldPath, rule: Rule) -> Finding:
     message = f"{name} is not a field of a {part}"
-    near = nearest(name, types_by_part()[part])
+    near = nearest(name, shapes()[part].fields)
     if near is not None and _letters(near) == _letters(name):
         return rule.failed("unknown-field", at, message, f"write {near}", "error")
 

@@ -181,5 +181,5 @@ def test_the_known_fields_are_those_of_the_real_crds() -> None:
     for crd in third_party.documents(third_party.data("crds/prometheus-operator.yaml")):
         spec = crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]
         assert (
-            fields.types_by_part()[crd["spec"]["names"]["kind"]].keys() == spec["properties"].keys()
+            fields.shapes()[crd["spec"]["names"]["kind"]].fields.keys() == spec["properties"].keys()
         )
