@@ -14,7 +14,7 @@ from pytest_k8sha.experiments.faults.terms import (
     unknown_annotations,
     validation_message,
 )
-from pytest_k8sha.lint.engine.finding import Report, Rule
+from pytest_k8sha.lint.engine.finding import FieldPath, Report, Rule
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.yaml_io.tree import Node
@@ -72,7 +72,7 @@ def check(report: Report, root: Node) -> Node | None:
         report.add(WRONG, root.get("spec", "manifest") or root, str(error), key=True)
     else:
         for field, message in errors:
-            report.add(WRONG, _node(root, field), message, key=True)
+            report.add(WRONG, FieldPath({}, field).find(root), message, key=True)
 
     return root.get("spec", "manifest", "object")
 
@@ -112,9 +112,3 @@ def accepts(root: Node) -> Collection[str]:
         node = root.get("spec", "accept")
         return node.texts if node is not None else ()
     return re.findall(r"[a-z]+", root.text("metadata", "annotations", ACCEPT) or "")
-
-
-def _node(root: Node, path: tuple[int | str, ...]) -> Node:
-    """Returns the node of a field, or its nearest parent if the field is missing."""
-    child = root.child(path[0]) if path else None
-    return root if child is None else _node(child, path[1:])

@@ -1,9 +1,5 @@
 """Adds the Chaos Mesh rules to ``k8sha chaos lint``."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from pytest_k8sha.experiments.faults.chaos_mesh.embedded_experiments import GROUP
 from pytest_k8sha.extension import ManifestLinter
 from pytest_k8sha.lint.chaos.chaos_mesh import (
@@ -18,12 +14,6 @@ from pytest_k8sha.lint.chaos.chaos_mesh import (
     timing,
 )
 from pytest_k8sha.lint.chaos.linter import rules_in
-
-if TYPE_CHECKING:
-    from pytest_k8sha.core.yaml_io.tree import Node
-    from pytest_k8sha.lint.chaos.linter import Identity
-    from pytest_k8sha.lint.engine.finding import Report
-    from pytest_k8sha.lint.engine.shapes import Bundle
 
 MODULES = (objects, legacy, selectors, timing, network, pods, application_faults, orchestration)
 
@@ -40,15 +30,11 @@ GROUPS = {
 """Headings of the rule reference, by the first digit of the rule number."""
 
 
-def _check(report: Report, root: Node, bundle: Bundle | None, shared: bool) -> Identity | None:  # noqa: FBT001
-    return objects.check(report, root, bundle or schemas.bundled(), shared=shared)
-
-
 CHAOS_LINTERS = [
     ManifestLinter(
         GROUP,
         rules_in(*MODULES),
-        _check,
+        objects.check,
         load_schemas=schemas.from_folder,
         sections={f"CHL-{digit}": title for digit, title in GROUPS.items()},
         risk_rules={"system": selectors.SYSTEM},

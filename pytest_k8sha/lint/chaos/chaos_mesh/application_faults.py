@@ -5,14 +5,14 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.lint.chaos.chaos_mesh import path_patterns, timing
+from pytest_k8sha.lint.chaos.chaos_mesh import legacy, path_patterns, timing
 from pytest_k8sha.lint.chaos.chaos_mesh.network import NO_BLOCK, STRAY
-from pytest_k8sha.lint.engine.finding import Rule
+from pytest_k8sha.lint.chaos.chaos_mesh.rule_context import Subject, string_at, strings_at
+from pytest_k8sha.lint.engine.finding import Report, Rule
 from pytest_k8sha.lint.engine.structure import short
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.yaml_io.tree import Node
-    from pytest_k8sha.lint.chaos.chaos_mesh.rule_context import Subject
 
 ERRNO = Rule(
     "CHL-510",
@@ -185,7 +185,7 @@ def io(subject: Subject) -> None:
     spec = subject.spec
     action = subject.action
     # `legacy` reports the names of 1.x. Their blocks are checked as those of the 2.x action.
-    action = {"delay": "latency", "errno": "fault"}.get(action, action)
+    action = legacy.IO_ACTIONS.get(action, action)
     needed = IO_BLOCKS.get(action)
     for other, name in IO_BLOCKS.items():
         node = spec.get(name)
@@ -206,8 +206,8 @@ def io(subject: Subject) -> None:
     if percent is not None and not 1 <= percent <= 100:
         report.add(PERCENT, spec.get("percent"), f"{percent} is not from 1 to 100")
 
-    for node in spec.members_at("methods"):
-        if isinstance(node.value, str) and node.value.lower() not in IO_METHODS:
+    for node in strings_at(spec, "methods"):
+        if node.value.lower() not in IO_METHODS:
             report.add(METHOD, node, f"{short(node.value)!r} is not a file system call")
 
     mistake = spec.get("mistake")
@@ -229,15 +229,15 @@ def _is_blank(node: Node | None) -> bool:
 def _check_io_paths(subject: Subject) -> None:
     """Reports a ``volumePath`` or ``path`` of an IOChaos that matches no file, or every file by mistake."""
     report = subject.report
-    volume = subject.spec.get("volumePath")
-    path = subject.spec.get("path")
-    if volume is None or not isinstance(volume.value, str):
+    volume = string_at(subject.spec, "volumePath")
+    path = string_at(subject.spec, "path")
+    if volume is None:
         return
     if not volume.value.startswith("/"):
         report.add(VOLUME, volume, f"{short(volume.value)!r} does not begin with /")
         return
     # An empty path means every file.
-    if path is None or not isinstance(path.value, str) or not path.value:
+    if path is None or not path.value:
         return
     if not path_patterns.is_valid(path.value):
         report.add(
@@ -260,9 +260,7 @@ def dns(subject: Subject) -> None:
             report.add(EVERY_NAME, patterns or spec, "every name is affected", key=True)
         return
 
-    for node in patterns.members:
-        if not isinstance(node.value, str):
-            continue
+    for node in strings_at(spec, "patterns"):
         if "*" in node.value[:-1]:
             report.add(WILDCARD, node, f"{short(node.value)!r} has a * before its end")
         elif "/" in node.value or ":" in node.value or " " in node.value or not node.value:
@@ -300,38 +298,28 @@ def http(subject: Subject) -> None:
         if node is not None:
             report.add(OTHER_SIDE, node, f"target is {spec.text('target')}", key=True)
 
-    for node in (spec.get("method"), spec.get("replace", "method")):
-        if (
-            node is not None
-            and isinstance(node.value, str)
-            and node.value
-            and node.value not in HTTP_METHODS
-        ):
+    for node in (string_at(spec, "method"), string_at(spec, "replace", "method")):
+        if node and node.value and node.value not in HTTP_METHODS:
             report.add(HTTP_METHOD, node, f"{short(node.value)!r} is not an HTTP method")
 
-    _check_http_patch(subject, spec.get("patch"))
+    _check_http_patch(report, spec)
 
 
-def _check_http_patch(subject: Subject, patch: Node | None) -> None:
-    if patch is None:
-        return
-
-    kind = patch.get("body", "type")
-    value = patch.get("body", "value")
-    if kind is not None and isinstance(kind.value, str) and kind.value != "JSON":
-        subject.report.add(BODY, kind, f"{short(kind.value)!r} is not JSON")
-    elif value is not None and isinstance(value.value, str):
+def _check_http_patch(report: Report, spec: Node) -> None:
+    kind = string_at(spec, "patch", "body", "type")
+    value = string_at(spec, "patch", "body", "value")
+    if kind and kind.value != "JSON":
+        report.add(BODY, kind, f"{short(kind.value)!r} is not JSON")
+    elif value:
         try:
             json.loads(value.value)
         except ValueError, RecursionError:
-            subject.report.add(BODY, value, "it does not parse as JSON")
+            report.add(BODY, value, "it does not parse as JSON")
 
     for name in ("headers", "queries"):
-        for row in patch.members_at(name):
+        for row in spec.members_at("patch", name):
             if isinstance(row.value, list) and len(row.value) != 2:
-                subject.report.add(
-                    PAIR, row, f"{len(row.value)} values instead of a name and a value"
-                )
+                report.add(PAIR, row, f"{len(row.value)} values instead of a name and a value")
 
 
 def block(subject: Subject) -> None:
@@ -386,11 +374,8 @@ def jvm(subject: Subject) -> None:
                 JVM_NEEDS, spec.get(name), f"{short(text)!r} is neither {' nor '.join(values)}"
             )
 
+    used = {*JVM_FIELDS.get(action, ()), *(alternatives or ())}
     for name in ("latency", "cpuCount"):
         number = spec.number(name)
-        if (
-            number is not None
-            and number <= 0
-            and name in {*JVM_FIELDS.get(action, ()), *(alternatives or ())}
-        ):
+        if name in used and number is not None and number <= 0:
             report.add(JVM_NEEDS, spec.get(name), f"{name} of {number} does nothing")

@@ -6,13 +6,13 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.experiments.faults.chaos_mesh.embedded_experiments import BLOCKS
+from pytest_k8sha.lint.chaos.chaos_mesh.rule_context import Subject, string_at
 from pytest_k8sha.lint.engine import text_edits
 from pytest_k8sha.lint.engine.finding import Edit, Report, Rule
 from pytest_k8sha.lint.engine.text_edits import Edits, one_line, removed, renamed, replaced, wrapped
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.yaml_io.tree import Node
-    from pytest_k8sha.lint.chaos.chaos_mesh.rule_context import Subject
 
 GROUP = Rule(
     "CHL-101",
@@ -108,6 +108,8 @@ JVM_ACTIONS = {
     "script": "action: ruleData with a Byteman rule",
 }
 """The actions of a 1.x JVMChaos, with their 2.x equivalents."""
+IO_ACTIONS = {"delay": "latency", "errno": "fault"}
+"""The actions of a 1.x IoChaos, with their names in 2.x."""
 
 
 def check_object(report: Report, root: Node) -> None:
@@ -247,15 +249,9 @@ def _check_jvm(subject: Subject) -> None:
     for _, node in _old_fields(subject, "flags", "matchers", "matcher", "target"):
         report.add(JVM, node, "2.x has no such field and drops it", key=True)
 
-    action = spec.get("action")
-    if action is not None and isinstance(action.value, str) and action.value in JVM_ACTIONS:
-        report.explain(action)
-        report.add(
-            JVM,
-            action,
-            f"{action.value!r} is a 1.x action",
-            remedy=f"write {JVM_ACTIONS[action.value]}",
-        )
+    action = string_at(spec, "action")
+    if action and action.value in JVM_ACTIONS:
+        _old_action(report, action, f"write {JVM_ACTIONS[action.value]}", JVM)
 
 
 def _check_io(subject: Subject) -> None:
@@ -268,21 +264,19 @@ def _check_io(subject: Subject) -> None:
             IO, node, "2.x has no such field and drops it", key=True, remedy=remedy, edits=edits
         )
 
-    action = spec.get("action")
-    new = (
-        {"delay": "latency", "errno": "fault"}.get(str(action.value))
-        if action is not None
-        else None
-    )
-    if action is not None and (new or action.value == "mixed"):
-        report.explain(action)
-        remedy = (
-            f"write action: {new}"
-            if new
-            else "write two experiments, one with latency and one with fault"
+    action = string_at(spec, "action")
+    if action and action.value in IO_ACTIONS:
+        new = IO_ACTIONS[action.value]
+        _old_action(report, action, f"write action: {new}", IO, replaced(action, new))
+    elif action and action.value == "mixed":
+        _old_action(
+            report, action, "write two experiments, one with latency and one with fault", IO
         )
-        edits = replaced(action, new) if new else ()
-        report.add(IO, action, f"{action.value!r} is a 1.x action", remedy=remedy, edits=edits)
+
+
+def _old_action(report: Report, action: Node, remedy: str, rule: Rule, edits: Edits = ()) -> None:
+    report.explain(action)
+    report.add(rule, action, f"{action.value!r} is a 1.x action", remedy=remedy, edits=edits)
 
 
 def _check_stress(subject: Subject) -> None:
@@ -329,8 +323,8 @@ def to_schedule(report: Report, root: Node, kind: str) -> Edits:
     if scheduler is None or scheduler.key is None or len(scheduler.entries) != 1:
         return ()
 
-    cron = scheduler.get("cron")
-    if cron is None or not isinstance(cron.value, str) or not one_line(cron):
+    cron = string_at(scheduler, "cron")
+    if cron is None or not one_line(cron):
         return ()
     if not text_edits.is_alone(report, scheduler):
         return ()

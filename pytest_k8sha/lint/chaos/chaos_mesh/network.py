@@ -8,13 +8,13 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.number_text import parse_number
 from pytest_k8sha.experiments.faults.chaos_mesh import value_formats
 from pytest_k8sha.lint.chaos.chaos_mesh import timing
+from pytest_k8sha.lint.chaos.chaos_mesh.rule_context import Subject, string_at, strings_at
 from pytest_k8sha.lint.engine.finding import Rule
 from pytest_k8sha.lint.engine.structure import short
 from pytest_k8sha.lint.engine.text_edits import replaced
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.yaml_io.tree import Node
-    from pytest_k8sha.lint.chaos.chaos_mesh.rule_context import Subject
     from pytest_k8sha.lint.engine.finding import Report
 
 NO_BLOCK = Rule(
@@ -218,11 +218,8 @@ def _check_targets(subject: Subject) -> None:
         else:
             report.add(SELF, target_selector, "it is the same as spec.selector", key=True)
 
-    for node in spec.members_at("externalTargets"):
+    for node in strings_at(spec, "externalTargets"):
         text = node.value
-        if not isinstance(text, str):
-            continue
-
         is_numeric = _DIGITS.match(text)
         pattern = _ADDRESS if is_numeric else _HOST
         if not pattern.match(text):
@@ -257,11 +254,7 @@ def _check_blocks(report: Report, spec: Node) -> None:
             )
 
         _percent(report, delay.get("correlation"))
-        if (
-            parse_number(delay.text("correlation") or "0")
-            and not jitter
-            and delay.get("jitter") is None
-        ):
+        if parse_number(delay.text("correlation") or "0") and delay.get("jitter") is None:
             report.add(
                 NO_GAP, delay.get("correlation"), "there is no jitter to correlate", key=True
             )
@@ -276,12 +269,11 @@ def _check_blocks(report: Report, spec: Node) -> None:
         _percent(report, spec.get(name, "correlation"))
 
     for name in ("rate", "bandwidth"):
-        rate = spec.get(name, "rate")
-        if rate is not None and isinstance(rate.value, str):
-            if not value_formats.is_rate(rate.value):
-                report.add(BAD_RATE, rate, f"{short(rate.value)!r} is not a valid rate")
-            elif value_formats.rate_number(rate.value) == 0:
-                report.add(BAD_RATE, rate, "the rate must be above zero")
+        rate = string_at(spec, name, "rate")
+        if rate and not value_formats.is_rate(rate.value):
+            report.add(BAD_RATE, rate, f"{short(rate.value)!r} is not a valid rate")
+        elif rate and value_formats.rate_number(rate.value) == 0:
+            report.add(BAD_RATE, rate, "the rate must be above zero")
 
 
 def _percent(report: Report, node: Node | None) -> float | None:

@@ -15,18 +15,19 @@ from pytest_k8sha.lint.chaos.chaos_mesh import (
     network,
     orchestration,
     pods,
+    schemas,
     selectors,
     timing,
 )
 from pytest_k8sha.lint.chaos.chaos_mesh.rule_context import Subject
 from pytest_k8sha.lint.engine import structure
-from pytest_k8sha.lint.engine.documents import version_and_kind
 from pytest_k8sha.lint.engine.finding import Rule
 from pytest_k8sha.lint.engine.structure import describe_value, short
 from pytest_k8sha.lint.engine.text_edits import replaced
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.yaml_io.tree import Node
+    from pytest_k8sha.lint.chaos.linter import Identity
     from pytest_k8sha.lint.engine.finding import Report
     from pytest_k8sha.lint.engine.shapes import Bundle
 
@@ -108,19 +109,14 @@ RULES: dict[str, tuple[Callable[[Subject], Any], ...]] = {
 """The rules of each kind, besides the schema check. `check` descends into Schedules and Workflows."""
 
 
-def check(
-    report: Report, root: Node, bundle: Bundle, *, shared: bool
-) -> tuple[str, str, str] | None:
+def check(report: Report, root: Node, crds: Bundle | None, shared: bool) -> Identity | None:  # noqa: FBT001
     """Lints one object. Returns its kind, namespace and name if it belongs to Chaos Mesh."""
-    object_type = version_and_kind(report, root)
-    if object_type is None:
-        return None
-
-    version, kind = object_type
+    version = root.text("apiVersion") or ""
     group, _, served = version.partition("/")
     if group != GROUP and group != "pingcap.com":
         return None
 
+    bundle = crds or schemas.bundled()
     report.api = CHAOS_MESH
     report.units = _UNITS
     legacy.check_object(report, root)
@@ -130,7 +126,7 @@ def check(
         report.add(VERSION, node, f"{short(version)!r} is not served", edits=edits)
 
     name, namespace = _check_metadata(report, root)
-    canonical_kind = _canonical_kind(report, root, kind, bundle)
+    canonical_kind = _canonical_kind(report, root, root.text("kind") or "", bundle)
     if canonical_kind is None:
         return None
 
@@ -203,7 +199,7 @@ def _check_metadata(report: Report, root: Node) -> tuple[str, str]:
 
     for field in ("labels", "annotations"):
         node = root.get("metadata", field)
-        if node is not None and node.value is not None and not isinstance(node.value, dict):
+        if node and not isinstance(node.value, dict):
             report.add(
                 structure.TYPE, node, f"expected a mapping of strings, got {describe_value(node)}"
             )
@@ -240,12 +236,8 @@ def _check_spec(subject: Subject, *, structured: bool) -> None:
     if not structured:
         # Mark the fields that rules of embedded specs explain before checking the schema of the parent.
         for inner in inner_subjects:
-            if (
-                inner.kind == "NetworkChaos"
-                and inner.action == "rate"
-                and (action := inner.spec.get("action"))
-            ):
-                subject.report.explain(action)
+            if inner.kind == "NetworkChaos" and inner.action == "rate":
+                subject.report.explain(inner.spec.entries["action"])
         structure.check(subject.report, subject.spec, subject.bundle.kinds[subject.kind])
 
     for inner in inner_subjects:
@@ -258,20 +250,18 @@ def _embedded(subject: Subject) -> list[Subject]:
     bundle = subject.bundle
     inner_specs: list[tuple[str, Node]] = []
     if subject.kind == "Schedule":
-        experiment = orchestration.schedule(subject, hosted=subject.host == "Workflow")
+        experiment = orchestration.schedule(subject)
         inner_specs = [experiment] if experiment is not None else []
     if subject.kind == "Workflow":
         inner_specs = orchestration.workflow(subject)
 
+    host: Any = subject.kind
+    inner_subjects = []
     for kind, spec in inner_specs:
-        if kind not in bundle.kinds:
+        if kind in bundle.kinds:
+            inner_subjects.append(replace(subject, kind=kind, spec=spec, host=host))
+        else:
             report.add(
                 UNCHECKED, spec, f"{kind} is known, but its fields are not checked", key=True
             )
-
-    host: Any = subject.kind
-    return [
-        replace(subject, kind=kind, spec=spec, host=host)
-        for kind, spec in inner_specs
-        if kind in bundle.kinds
-    ]
+    return inner_subjects

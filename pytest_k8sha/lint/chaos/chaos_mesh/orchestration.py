@@ -12,13 +12,13 @@ from pytest_k8sha.core.kubernetes.names import is_subdomain
 from pytest_k8sha.core.text import nearest
 from pytest_k8sha.experiments.faults.chaos_mesh.embedded_experiments import BLOCKS, ONE_SHOT
 from pytest_k8sha.lint.chaos.chaos_mesh import timing
+from pytest_k8sha.lint.chaos.chaos_mesh.rule_context import Subject, string_at, strings_at
 from pytest_k8sha.lint.engine.finding import Edit, Rule
 from pytest_k8sha.lint.engine.structure import short
 from pytest_k8sha.lint.engine.text_edits import removed
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.yaml_io.tree import Node
-    from pytest_k8sha.lint.chaos.chaos_mesh.rule_context import Subject
     from pytest_k8sha.lint.engine.finding import Report
 
 CRON = Rule(
@@ -158,13 +158,14 @@ OWN_BLOCK = {**BLOCKS, "Task": "task", "Schedule": "schedule", "StatusCheck": "s
 """The field that holds the content of a template, for each type that has one."""
 
 
-def schedule(subject: Subject, *, hosted: bool = False) -> tuple[str, Node] | None:
+def schedule(subject: Subject) -> tuple[str, Node] | None:
     """Lints a Schedule, which may be in a template. Returns the kind and spec of its experiment."""
     report = subject.report
     spec = subject.spec
-    expression = spec.get("schedule")
+    hosted = subject.host == "Workflow"
+    expression = string_at(spec, "schedule")
     parsed = None
-    if expression is not None and isinstance(expression.value, str):
+    if expression:
         try:
             parsed = cron.parse(expression.value)
         except cron.CronError as error:
@@ -175,18 +176,13 @@ def schedule(subject: Subject, *, hosted: bool = False) -> tuple[str, Node] | No
         report.add(POLICY, spec, "concurrencyPolicy is not set, and defaults to Forbid", key=True)
 
     kind = spec.text("type")
-    name = subject.root.get("metadata", "name")
+    name = string_at(subject.root, "metadata", "name")
     max_length = 51 if kind == "Workflow" else 57
-    if (
-        not hosted
-        and name is not None
-        and isinstance(name.value, str)
-        and len(name.value) > max_length
-    ):
+    if name and not hosted and len(name.value) > max_length:
         report.add(LONG_NAME, name, f"{len(name.value)} characters; at most {max_length}")
 
     choices = {**BLOCKS} if hosted else {**BLOCKS, "Workflow": "workflow"}
-    block = _block(subject, spec, kind, spec.get("type"), choices)
+    block = _block(report, spec, kind, spec.get("type"), choices)
     if kind is None or block is None:
         return None
 
@@ -202,14 +198,9 @@ def schedule(subject: Subject, *, hosted: bool = False) -> tuple[str, Node] | No
 
 
 def _block(
-    subject: Subject,
-    holder: Node,
-    kind: str | None,
-    type_node: Node | None,
-    choices: dict[str, str],
+    report: Report, holder: Node, kind: str | None, type_node: Node | None, choices: dict[str, str]
 ) -> Node | None:
     """Returns the block for ``kind`` in ``holder``. Reports an unknown kind, a missing block and unused blocks."""
-    report = subject.report
     if kind is None:
         return None
     if kind not in choices and kind not in STEPS:
@@ -242,8 +233,8 @@ def workflow(subject: Subject) -> list[tuple[str, Node]]:
     templates = [member for member in members if isinstance(member.value, dict)]
     by_name = _check_template_names(report, templates)
 
-    entry = spec.get("entry")
-    if entry is not None:
+    entry = string_at(spec, "entry")
+    if entry:
         _check_reference(report, entry, by_name)
 
     references = {name: _references(template) for name, template in by_name.items()}
@@ -255,7 +246,7 @@ def workflow(subject: Subject) -> list[tuple[str, Node]]:
     for template in templates:
         inner_specs += _check_template(subject, template)
 
-    if entry is not None and isinstance(entry.value, str) and entry.value in by_name:
+    if entry and entry.value in by_name:
         _check_reachability(subject, entry.value, by_name, references)
     return inner_specs
 
@@ -264,8 +255,8 @@ def _check_template_names(report: Report, templates: list[Node]) -> dict[str, No
     """Reports invalid and repeated names. Returns the first template of each name."""
     by_name: dict[str, Node] = {}
     for template in templates:
-        name = template.get("name")
-        if name is None or not isinstance(name.value, str):
+        name = string_at(template, "name")
+        if name is None:
             continue
 
         if name.value in by_name:
@@ -281,7 +272,7 @@ def _check_template_names(report: Report, templates: list[Node]) -> dict[str, No
 
 def _check_reference(report: Report, node: Node, templates: dict[str, Node]) -> None:
     """Reports a reference to a template that does not exist."""
-    if not isinstance(node.value, str) or node.value in templates:
+    if node.value in templates:
         return
 
     similar = nearest(node.value, templates)
@@ -291,8 +282,8 @@ def _check_reference(report: Report, node: Node, templates: dict[str, Node]) -> 
 
 def _references(template: Node) -> list[Node]:
     """Returns the nodes in which a template names other templates: its children, and the targets of its branches."""
-    targets = (branch.get("target") for branch in template.members_at("conditionalBranches"))
-    return [*template.members_at("children"), *filter(None, targets)]
+    targets = (string_at(branch, "target") for branch in template.members_at("conditionalBranches"))
+    return [*strings_at(template, "children"), *filter(None, targets)]
 
 
 def _check_template(subject: Subject, template: Node) -> list[tuple[str, Node]]:
@@ -304,7 +295,7 @@ def _check_template(subject: Subject, template: Node) -> list[tuple[str, Node]]:
     if length is not None and length <= 0:
         report.add(timing.NOT_POSITIVE, deadline, "a deadline of zero or less expires immediately")
 
-    block = _block(subject, template, kind, template.get("templateType"), OWN_BLOCK)
+    block = _block(report, template, kind, template.get("templateType"), OWN_BLOCK)
     _check_control_flow(report, template)
     if kind not in BLOCKS and kind not in {"Schedule", "StatusCheck"}:
         return []
@@ -404,11 +395,7 @@ def _check_reachability(
         elif name not in done:
             ancestors.add(name)
             stack.append((name, referrer, True))
-            stack += [
-                (n.value, n, False)
-                for n in references[name]
-                if isinstance(n.value, str) and n.value in names
-            ]
+            stack += [(node.value, node, False) for node in references[name] if node.value in names]
 
     for name, template in names.items():
         if name not in done:
@@ -423,11 +410,11 @@ def status_check(subject: Subject) -> None:
         report.add(NO_HTTP, spec.get("type") or spec, "the block 'http' is missing")
         return
 
-    url = spec.get("http", "url")
-    code = spec.get("http", "criteria", "statusCode")
-    if url is not None and isinstance(url.value, str) and not _is_url(url.value):
+    url = string_at(spec, "http", "url")
+    code = string_at(spec, "http", "criteria", "statusCode")
+    if url and not _is_url(url.value):
         report.add(URL, url, f"{short(url.value)!r} is not an absolute URL with http or https")
-    if code is not None and isinstance(code.value, str):
+    if code:
         # A code such as 200, or a range such as 200-299.
         ends = code.value.split("-")
         valid = len(ends) <= 2 and all(

@@ -6,12 +6,12 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.experiments.faults.chaos_mesh import value_formats
 from pytest_k8sha.lint.chaos.chaos_mesh import timing
+from pytest_k8sha.lint.chaos.chaos_mesh.rule_context import Subject, strings_at
 from pytest_k8sha.lint.engine.finding import Rule
 from pytest_k8sha.lint.engine.structure import short
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.yaml_io.tree import Node
-    from pytest_k8sha.lint.chaos.chaos_mesh.rule_context import Subject
     from pytest_k8sha.lint.engine.finding import Report
 
 CONTAINERS = Rule(
@@ -187,8 +187,8 @@ def time(subject: Subject) -> None:
     if timing.parsed(report, spec.get("timeOffset"), OFFSET) == 0:
         report.add(NO_OFFSET, spec.get("timeOffset"), "an offset of zero changes no clock")
 
-    for node in spec.members_at("clockIds"):
-        if isinstance(node.value, str) and node.value not in CLOCKS:
+    for node in strings_at(spec, "clockIds"):
+        if node.value not in CLOCKS:
             report.add(CLOCK, node, f"{short(node.value)!r} is not a Linux clock")
 
 

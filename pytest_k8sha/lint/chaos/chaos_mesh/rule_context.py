@@ -38,3 +38,14 @@ class Subject:
     @property
     def action(self) -> str:
         return self.spec.text("action") or ""
+
+
+def string_at(parent: Node, *names: str) -> Node | None:
+    """Returns the node at a path if it is a string. The schema check reports a value of another type."""
+    node = parent.get(*names)
+    return node if node and isinstance(node.value, str) else None
+
+
+def strings_at(parent: Node, *names: str) -> list[Node]:
+    """Returns the nodes of the strings in the list at a path."""
+    return [node for node in parent.members_at(*names) if isinstance(node.value, str)]

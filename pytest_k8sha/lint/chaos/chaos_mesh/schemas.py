@@ -16,12 +16,8 @@ from pytest_k8sha.lint.engine.shapes import Bundle, Shape, from_openapi, read_bu
 @functools.cache
 def bundled() -> Bundle:
     """Returns the schemas that ship with the package."""
-    return read_bundle(
-        yaml_io.load(
-            Path(__file__).with_name("kinds.yaml").read_text(encoding="utf-8"), scalars="k8sha"
-        ),
-        GROUP,
-    )
+    text = Path(__file__).with_name("kinds.yaml").read_text(encoding="utf-8")
+    return read_bundle(yaml_io.load(text, scalars="k8sha"), GROUP)
 
 
 def from_folder(folder: Path) -> Bundle:
@@ -60,11 +56,7 @@ def from_folder(folder: Path) -> Bundle:
 
     base = bundled()
     checked_kinds = {kind: shape for kind, shape in kinds.items() if kind not in base.unchecked}
-    return Bundle(
-        {**base.kinds, **checked_kinds},
-        base.unchecked | frozenset(kinds) - frozenset(checked_kinds),
-        GROUP,
-    )
+    return Bundle(base.kinds | checked_kinds, base.unchecked, GROUP)
 
 
 def _shapes_of_crds(document: Any) -> dict[str, Shape]:

@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.names import is_label_key, is_label_value, is_subdomain
 from pytest_k8sha.experiments.faults.chaos_mesh.embedded_experiments import FILTERS
+from pytest_k8sha.lint.chaos.chaos_mesh.rule_context import Subject, strings_at
 from pytest_k8sha.lint.engine.finding import Rule
 from pytest_k8sha.models.workloads.namespaces import is_system
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.yaml_io.tree import Node
-    from pytest_k8sha.lint.chaos.chaos_mesh.rule_context import Subject
     from pytest_k8sha.lint.engine.finding import Report
 
 NAMESPACES = Rule(
@@ -239,8 +239,8 @@ def _check_nodes(report: Report, selector: Node) -> None:
     if selector.get("nodes") and node_selectors:
         report.add(UNION, node_selectors, "is added to nodes", key=True)
 
-    for node in selector.members_at("nodes"):
-        if isinstance(node.value, str) and not is_subdomain(node.value):
+    for node in strings_at(selector, "nodes"):
+        if not is_subdomain(node.value):
             report.add(NAME, node, f"{node.value[:60]!r} cannot be the name of a node")
 
 
@@ -261,12 +261,11 @@ def _check_namespaces(subject: Subject, selector: Node, pods: Node | None, *, hi
                 report.add(SYSTEM, namespaces or selector, message, key=True, remedy=remedy)
         return
 
-    for node in namespaces.members:
-        if isinstance(node.value, str):
-            if not is_subdomain(node.value):
-                report.add(NAME, node, f"{node.value[:60]!r} cannot be the name of a namespace")
-            elif hits and is_system(node.value):
-                report.add(SYSTEM, node, f"{node.value!r} is a system namespace")
+    for node in strings_at(selector, "namespaces"):
+        if not is_subdomain(node.value):
+            report.add(NAME, node, f"{node.value[:60]!r} cannot be the name of a namespace")
+        elif hits and is_system(node.value):
+            report.add(SYSTEM, node, f"{node.value!r} is a system namespace")
 
 
 def _check_pods(report: Report, pods: Node, filters: list[str], *, hits: bool) -> None:
@@ -310,12 +309,7 @@ def _check_fields(report: Report, selector: Node, allowed_phases: set[str]) -> N
 
     for name, allowed in limits.items():
         field = fields.get(name)
-        if (
-            field is not None
-            and allowed is not None
-            and allowed.texts
-            and field.value not in allowed.texts
-        ):
+        if field and allowed and allowed.texts and field.value not in allowed.texts:
             message = f"{field.raw!r} is not in {allowed.name}: {', '.join(allowed.texts)}"
             report.add(CONTRADICTION, field, message)
 
@@ -363,15 +357,14 @@ def _check_labels(report: Report, selector: Node) -> None:
     for node in selector.members_at("expressionSelectors"):
         label = node.text("key")
         operator = node.text("operator")
-        values = node.get("values")
         if (
             label is None
             or operator is None
-            or not _check_expression(report, node, label, operator, values)
+            or not _check_expression(report, node, label, operator)
         ):
             continue
 
-        listed = set(values.texts if values else ())
+        listed = {value.value for value in strings_at(node, "values")}
         if operator == "In":
             allowed[label] = allowed.get(label, listed) & listed
         if operator == "NotIn":
@@ -394,9 +387,7 @@ def _check_labels(report: Report, selector: Node) -> None:
             )
 
 
-def _check_expression(
-    report: Report, node: Node, key: str, operator: str, chosen: Node | None
-) -> bool:
+def _check_expression(report: Report, node: Node, key: str, operator: str) -> bool:
     """Reports an invalid expression. Returns whether it is valid."""
     operator_node = node.get("operator")
     if operator not in OPERATORS:
@@ -415,14 +406,14 @@ def _check_expression(
         return False
 
     if operator in {"Exists", "DoesNotExist"} and listed:
-        report.add(EXPRESSION, chosen, f"{operator} takes no values", key=True)
+        report.add(EXPRESSION, node.get("values"), f"{operator} takes no values", key=True)
         return False
 
     if not is_label_key(key):
         report.add(LABEL, node.get("key"), f"{key[:80]!r} cannot be the key of a label")
         return False
 
-    for value in listed:
-        if isinstance(value.value, str) and not is_label_value(value.value):
+    for value in strings_at(node, "values"):
+        if not is_label_value(value.value):
             report.add(LABEL, value, f"{value.value[:80]!r} cannot be the value of a label")
     return True
