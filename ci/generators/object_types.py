@@ -11,7 +11,27 @@ from typing import Any
 from kubernetes.client import models
 
 from pytest_k8sha.clusters.kube.object_types import FILE
-from pytest_k8sha.lint.kinds import INT_OR_TEXT, METRIC_TARGETS, QUANTITIES
+
+# The fields whose type is more exact than in the client. The ``value`` of a metric target is a quantity too.
+INT_OR_TEXT = {"port", "targetPort", "maxSurge", "maxUnavailable", "minAvailable"}
+QUANTITIES = {
+    "limits",
+    "requests",
+    "hard",
+    "used",
+    "capacity",
+    "allocatable",
+    "podFixed",
+    "sizeLimit",
+    "default",
+    "defaultRequest",
+    "max",
+    "min",
+    "maxLimitRequestRatio",
+    "divisor",
+    "averageValue",
+}
+METRIC_TARGETS = ("V2MetricTarget", "V2MetricValueStatus")
 
 OPTIONAL = {
     "V1HTTPHeader": "value",

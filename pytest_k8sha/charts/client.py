@@ -14,10 +14,11 @@ from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.systems.helm.releases import simulation, sources
 from pytest_k8sha.systems.helm.releases import values as value_files
 from pytest_k8sha.systems.helm.releases.configuration import Configuration
+from pytest_k8sha.systems.helm.releases.downloads import helm_version
 from pytest_k8sha.systems.helm.releases.keywords import check_keywords
 from pytest_k8sha.systems.helm.releases.masking import ValueMask
 from pytest_k8sha.systems.helm.releases.release import Release, Values, as_list
-from pytest_k8sha.systems.helm.releases.runner import ReleaseRunner, helm_version
+from pytest_k8sha.systems.helm.releases.runner import ReleaseRunner
 
 if TYPE_CHECKING:
     from pytest_k8sha.plugin.fixture_support.release_context import ReleaseContext

@@ -18,10 +18,11 @@ from pytest_k8sha.core.errors import K8shaError, KindNotServed
 from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.objects import annotations_of
 from pytest_k8sha.systems.helm.releases import simulation
+from pytest_k8sha.systems.helm.releases.downloads import helm_version
 from pytest_k8sha.systems.helm.releases.masking import ValueMask
 from pytest_k8sha.systems.helm.releases.node_pools import NodePools
 from pytest_k8sha.systems.helm.releases.objects import DEFINITION, State, hook_events
-from pytest_k8sha.systems.helm.releases.runner import Operation, ReleaseRunner, helm_version
+from pytest_k8sha.systems.helm.releases.runner import Operation, ReleaseRunner
 
 if TYPE_CHECKING:
     from pytest_k8sha.charts.case import UpgradeCase

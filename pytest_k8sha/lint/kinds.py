@@ -14,22 +14,6 @@ SCALARS = {"str": "text", "int": "int", "float": "number", "bool": "bool", "byte
 SCALARS |= {"quantity": "quantity", "int-or-text": "int-or-text"}
 """The shape of each scalar type. Other types accept any value."""
 
-INT_OR_TEXT = frozenset(["port", "targetPort", "maxSurge", "maxUnavailable", "minAvailable"])
-QUANTITIES = frozenset(
-    ["limits", "requests", "hard", "used", "capacity", "allocatable", "podFixed", "sizeLimit"]
-)
-QUANTITIES |= {
-    "default",
-    "defaultRequest",
-    "max",
-    "min",
-    "maxLimitRequestRatio",
-    "divisor",
-    "averageValue",
-}
-METRIC_TARGETS = ("V2MetricTarget", "V2MetricValueStatus")
-"""Where `object_types` is more exact than the client: the ``value`` of a metric target is a quantity too."""
-
 SPECIFIED = {
     **dict.fromkeys(["Deployment", "StatefulSet", "DaemonSet"], ("spec", "spec.template.spec")),
     **dict.fromkeys(["Pod", "Service", "HorizontalPodAutoscaler", "Ingress"], ("spec",)),

@@ -17,9 +17,6 @@ from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.models.workloads.pod_references import Reference, references
 from pytest_k8sha.systems.helm.releases import simulation
-from pytest_k8sha.systems.helm.releases.downloads import (
-    helm_version as helm_version,
-)
 from pytest_k8sha.systems.helm.releases.monitor import Monitor
 from pytest_k8sha.systems.helm.releases.objects import ReleaseObjects, hook_events
 from pytest_k8sha.systems.helm.releases.writes import Write, WriteRecorder

@@ -52,7 +52,7 @@ def listening(client: Client, container: Container) -> set[int]:
     # The image has no cat. A port-forward needs no program, but can only try the ports that the spec names.
     numbers = {port for port in probed(container).values() if isinstance(port, int)}
     with suppress(K8shaError, WebSocketException, OSError):
-        candidates = numbers | _declared(container)
+        candidates = numbers | set(tcp_ports([container.spec]))
         return {port for port in candidates if _accepts(client, pod, namespace, port)}
     return set()
 
@@ -64,10 +64,6 @@ def _accepts(client: Client, pod: str, namespace: str, port: int) -> bool:
             for _, kind, _ in forward.read(deadline.left):
                 return kind != ERRORS
     return True
-
-
-def _declared(container: Container) -> set[int]:
-    return set(tcp_ports([container.spec]))
 
 
 def wrong_port(container: Container, open_ports: set[int]) -> PodFailure | None:
@@ -83,7 +79,7 @@ def wrong_port(container: Container, open_ports: set[int]) -> PodFailure | None:
             closed[probe] = number
 
     # The containers of a pod share their ports. Those of a sidecar say nothing about this program.
-    declared = _declared(container)
+    declared = set(tcp_ports([container.spec]))
     spec = container.pod["spec"]
     is_alone = len(spec["containers"]) == 1 and not spec.get("hostNetwork")
     own_ports = open_ports if is_alone else open_ports & declared
