@@ -21,14 +21,14 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.core.kubernetes.objects import is_kubernetes_group
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.runtime import garbage_collection
 from pytest_k8sha.core.text import listed, plural
 from pytest_k8sha.lint import fixes, rule_runner, rules
 from pytest_k8sha.lint.api_versions import class_of
+from pytest_k8sha.lint.engine.documents import unreadable
 from pytest_k8sha.lint.engine.finding import LintFinding, Rule
-from pytest_k8sha.lint.engine.result import NOTHING_EVALUATED, LintResult, apart_by_comments, split
+from pytest_k8sha.lint.engine.result import NOTHING_EVALUATED, LintResult, split
 from pytest_k8sha.lint.for_systems import config_files, text_files
 from pytest_k8sha.lint.for_systems.system_rules import rules_for
 from pytest_k8sha.lint.manifest_rules import empty_selectors
@@ -205,10 +205,11 @@ def lint(texts: Texts, *, namespace: str = "", strict: bool = False) -> Result:
     findings += result.renderings.refused.values()
     result.has_unchecked_manifests = _has_unchecked_manifests(texts, findings, result.skipped)
 
-    if strict:
-        findings = [_as_strict(finding) for finding in findings]
-
-    _add_by_file(result, findings, texts)
+    contents = {text.path: text.text for text in texts.texts}
+    for path, of_file in grouped((finding.path, finding) for finding in findings).items():
+        # A finding may have been moved to a template, which is not among the texts.
+        content = contents[path] if path in contents else text_of(Path(path))
+        result.add(of_file, content, strict=strict)
     return result
 
 
@@ -243,35 +244,9 @@ def _incomplete_paths(
     documents: list[tuple[Text, objects.Document]], findings: list[LintFinding]
 ) -> set[str]:
     """Returns the files that may have an object that the rules do not see."""
-    unreadable = {finding.path for finding in findings if finding.rule is objects.UNREADABLE}
+    unread = {finding.path for finding in findings if finding.rule is objects.UNREADABLE}
     incomplete = {text.path for text, document in documents if not document.complete}
-    return unreadable | incomplete
-
-
-def _as_strict(finding: LintFinding) -> LintFinding:
-    if finding.severity == "warning":
-        return replace(finding, severity="error", strict=True)
-    return finding
-
-
-def _add_by_file(result: Result, findings: list[LintFinding], texts: Texts) -> None:
-    """Adds the findings to the result by file and position. Those that a comment allows are kept apart."""
-    contents = {text.path: text.text for text in texts.texts}
-    by_path = grouped((finding.path, finding) for finding in findings)
-    for path, of_file in by_path.items():
-        of_file.sort(key=_order_in_file)
-
-        # A finding may have been moved to a template, which is not among the texts.
-        content = contents[path] if path in contents else text_of(Path(path))
-        lines = split(content)[0] if "k8sha" in content else []
-        kept, allowed = apart_by_comments(of_file, lines)
-        result.findings += kept
-        result.allowed += allowed
-
-
-def _order_in_file(finding: LintFinding) -> tuple[bool, int, int, str]:
-    """Returns the sort key of a finding: by position, but what cannot be read comes first."""
-    return finding.rule is not objects.UNREADABLE, finding.line, finding.column, finding.rule.id
+    return unread | incomplete
 
 
 def _has_unchecked_manifests(
@@ -294,8 +269,7 @@ def _has_unchecked_manifests(
 def _unreadable(problem: FileProblem) -> LintFinding:
     """Returns the finding for an input that cannot be read, with a cause code for a folder and for a missing path."""
     path = problem.path
-    line = problem.line
-    finding = objects.UNREADABLE.finding(path, line, int(line > 0), problem.field, problem.message)
+    finding = unreadable(objects.UNREADABLE, problem)
     if os.path.isdir(path):  # noqa: PTH112 - never raises
         return replace(finding, code="no-manifests")
     if Path(path).name in KUSTOMIZATIONS:
@@ -423,11 +397,7 @@ def _run_checks(
 def _by_kind_and_name(manifests: Iterable[Manifest]) -> dict[tuple[str, str, str], Manifest]:
     """Indexes manifests by kind, namespace and name. Where two API groups have the same kind, such as Service or
     Gateway, the checks are about Kubernetes' own."""
-
-    def is_built_in(manifest: Manifest) -> bool:
-        return is_kubernetes_group(manifest.group)
-
-    built_in_last = sorted(manifests, key=is_built_in)
+    built_in_last = sorted(manifests, key=lambda manifest: not manifest.is_of_add_on)
     return {(m.kind, m.namespace, m.name): m for m in built_in_last}
 
 
@@ -438,8 +408,7 @@ def _run_lint_rules(
     yield from rule_runner.run(whole_set)
 
     result.unknown += whole_set.unknown
-    for manifest in whole_set.without_parser:
-        result.skipped.append(manifest.as_skipped(skipped.NO_SHELL_PARSER))
+    result.skipped += whole_set.skipped
 
     for manifest in whole_set.checked:
         # A rule about a release does not check what the release deploys.

@@ -11,7 +11,6 @@ from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.objects import (
     Object,
     annotations_of,
-    is_kubernetes_group,
     labels_of,
 )
 from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of, template_of
@@ -90,7 +89,7 @@ class ManifestSet:
                 obj["metadata"].setdefault("namespace", self.namespace)
 
             obj["metadata"].setdefault("name", manifest.name)
-            custom = _is_custom(manifest)
+            custom = manifest.is_of_add_on
             group_kind = (manifest.group, manifest.kind)
             if manifest.kind in KINDS and not custom:
                 inventory.workloads.append(Workload(obj))
@@ -134,7 +133,7 @@ class ManifestSet:
         for manifest in self.of_kind("Pod", "Job", "CronJob"):
             obj = manifest.data
             template = obj if manifest.kind == "Pod" else _template(obj)
-            if not _is_custom(manifest) and template and "helm.sh/hook" not in annotations_of(obj):
+            if not manifest.is_of_add_on and template and "helm.sh/hook" not in annotations_of(obj):
                 workloads.append(Workload({**obj, "spec": {"template": template}}))
 
         return Inventory(
@@ -226,12 +225,7 @@ def usual_namespace(manifests: Iterable[Manifest]) -> str:
 
 
 def _is_custom_workload(manifest: Manifest) -> bool:
-    return _is_custom(manifest) and any(manifest.kind == entry.kind for entry in WORKLOAD_KINDS)
-
-
-def _is_custom(manifest: Manifest) -> bool:
-    """Whether the object is a custom resource. The systems are loaded only if there is one."""
-    return not is_kubernetes_group(manifest.group)
+    return manifest.is_of_add_on and any(manifest.kind == entry.kind for entry in WORKLOAD_KINDS)
 
 
 def _is_passive(manifest: Manifest) -> bool:

@@ -119,7 +119,7 @@ def rules() -> dict[Rule, list[str]]:
     for declaration in declarations():
         for rule in declaration.rules:
             reads[rule] = list(dict.fromkeys([*reads.get(rule, ()), *_inputs(declaration)]))
-    return dict(sorted(reads.items()))
+    return dict(sorted(reads.items(), key=lambda item: item[0].id))
 
 
 def _inputs(declaration: Declaration) -> list[str]:

@@ -32,6 +32,7 @@ from pytest_k8sha.lint.manifest_rules import (
     version_labels,
 )
 from pytest_k8sha.lint.relations import evaluation
+from pytest_k8sha.lint.sources.skipped import NO_SHELL_PARSER
 from pytest_k8sha.lint.tenants import definitions, limits, peers, roles
 from pytest_k8sha.models.scripts import shell_syntax
 
@@ -98,7 +99,7 @@ def _of_containers(whole_set: WholeSet) -> Iterator[Finding]:
         if any(container.scripts for container in pod.containers):
             whole_set.note_checked(pod.owner)
         if _has_shell_script(pod) and not shell_syntax.has_parser():
-            whole_set.without_parser.append(whole_set.manifest_of(pod.owner))
+            whole_set.skipped.append(whole_set.manifest_of(pod.owner).as_skipped(NO_SHELL_PARSER))
 
         for container in pod.containers:
             _note_unparsed_scripts(whole_set, container)

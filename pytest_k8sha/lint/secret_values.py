@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.lint.engine import structure
-from pytest_k8sha.lint.engine.finding import LintFinding, Rule
+from pytest_k8sha.lint.engine.finding import LintFinding, Report, Rule
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.yaml_io.tree import Node
@@ -42,22 +42,12 @@ def not_encoded(path: str, root: Node, rule: Rule) -> list[LintFinding]:
 
     message = "it is not base64, so the API server rejects the Secret"
     remedy = "encode the value in base64, or put it under stringData"
-    findings = []
+    report = Report(path)
     for node in root.entries_at("data").values():
         value = node.value
         if isinstance(value, str) and _NOT_BASE64.search(value) and not _REPLACED.search(value):
-            finding = LintFinding(
-                path,
-                *node.key_place,
-                rule,
-                rule.severity,
-                node.field,
-                message,
-                remedy,
-                code="not-base64",
-            )
-            findings.append(without_key(finding))
-    return findings
+            report.add(rule, node, message, key=True, remedy=remedy, code="not-base64")
+    return [without_key(finding) for finding in report.findings]
 
 
 def without_key(finding: LintFinding) -> LintFinding:

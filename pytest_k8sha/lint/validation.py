@@ -90,10 +90,9 @@ class Validation:
 
 def missing_identity(path: str, root: Node) -> LintFinding | None:
     """Reports a document that lacks an apiVersion, a kind or a name. Such a document cannot be linted."""
+    report = Report(path)
     if not isinstance(root.value, dict):
-        return _finding_at(
-            REFUSED, path, root, f"expected an object, got {structure.describe_type(root)}"
-        )
+        return report.add(REFUSED, root, f"expected an object, got {structure.describe_type(root)}")
 
     missing = [name for name in ("apiVersion", "kind") if not root.text(name)]
     if not _has_name(root):
@@ -112,7 +111,7 @@ def missing_identity(path: str, root: Node) -> LintFinding | None:
     if version and missing[0] == "apiVersion":
         to_write[0] = f"apiVersion: {version}"
 
-    return _finding_at(REFUSED, path, root, message, f"write {', '.join(to_write)}")
+    return report.add(REFUSED, root, message, remedy=f"write {', '.join(to_write)}")
 
 
 def _has_name(root: Node) -> bool:
@@ -129,14 +128,18 @@ def schema_of(path: str, root: Node) -> Schema:
     not_served = None
     problem = api_versions.not_served(version, kind)
     if problem:
-        not_served = _finding_at(
-            REMOVED, path, root.get(problem.field), problem.message, problem.remedy
-        )
+        not_served = _not_served(path, root, problem)
         class_name = api_versions.read_as_served(root, version, kind)
 
     if not class_name or kind == "CustomResourceDefinition":
         return Schema(None, not_served)
     return Schema(kinds.shape_of(class_name), not_served)
+
+
+def _not_served(path: str, root: Node, problem: api_versions.NotServed) -> LintFinding:
+    return Report(path).add(
+        REMOVED, root.get(problem.field), problem.message, remedy=problem.remedy
+    )
 
 
 def validate(manifest: Manifest, schema: Schema, *, may_be_patch: bool) -> Validation:
@@ -174,7 +177,7 @@ def _check_name_type(manifest: Manifest) -> list[LintFinding]:
         return []
 
     message = f"expected a string, got {structure.describe_type(name)}"
-    return [_finding_at(REFUSED, manifest.path, name, message, "write the name in quotes")]
+    return [Report(manifest.path).add(REFUSED, name, message, remedy="write the name in quotes")]
 
 
 def _check_custom_resource(manifest: Manifest) -> list[LintFinding]:
@@ -189,8 +192,7 @@ def _check_custom_resource(manifest: Manifest) -> list[LintFinding]:
                 findings.append(_with_own_rule(finding, manifest))
 
     if problem:
-        node = manifest.root.get(problem.field)
-        findings.append(_finding_at(REMOVED, manifest.path, node, problem.message, problem.remedy))
+        findings.append(_not_served(manifest.path, manifest.root, problem))
     return findings
 
 
@@ -211,10 +213,11 @@ def _check_fields(manifest: Manifest, shape: Shape) -> list[LintFinding]:
     for path in kinds.SPECIFIED.get(manifest.kind, ()):
         node, exists = manifest.node(path)
         if not exists:
-            findings.append(
-                _finding_at(REFUSED, manifest.path, node, f"{path} is missing", f"write {path}")
-            )
-            break
+            report = Report(manifest.path)
+            return [
+                *findings,
+                report.add(REFUSED, node, f"{path} is missing", remedy=f"write {path}"),
+            ]
     return findings
 
 
@@ -226,7 +229,7 @@ def _structural_findings(manifest: Manifest, node: Node, shape: Shape) -> list[L
 
 def _with_own_rule(finding: LintFinding, manifest: Manifest) -> LintFinding:
     """Maps a structural finding to this linter's rule ids, and drops edits that would change the object's meaning."""
-    path = finding.field.removeprefix(manifest.root.field).removeprefix(".")
+    path = manifest.own_field(finding.field)
     encoded_section = "data." if manifest.kind == "Secret" else "binaryData."
 
     edits = finding.edits
@@ -250,12 +253,3 @@ def _with_own_rule(finding: LintFinding, manifest: Manifest) -> LintFinding:
     if rule is UNKNOWN:
         return secret_values.without_key(finding)
     return finding
-
-
-def _finding_at(
-    rule: Rule, path: str, node: Node | None, message: str, remedy: str = ""
-) -> LintFinding:
-    """Returns a finding at the value of a node."""
-    report = Report(path)
-    report.add(rule, node, message, remedy=remedy)
-    return report.findings[0]

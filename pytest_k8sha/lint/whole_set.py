@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.lint.manifest_set import ManifestSet
     from pytest_k8sha.lint.sources.manifest import Manifest
     from pytest_k8sha.lint.sources.roots import Rendering
+    from pytest_k8sha.lint.sources.skipped import Skipped
 
 
 @dataclass(frozen=True)
@@ -54,7 +55,7 @@ class WholeSet:
     """The manifests that are deployed together. A rule with ``lint_rule(manifests=…)`` gets it.
 
     ``checked`` has the manifests that a rule was applied to, and ``fields_checked`` those that were compared with a
-    schema. ``without_parser`` has those with shell scripts, if no parser is installed. ``unknown`` has the rule,
+    schema. ``skipped`` has those with shell scripts, if no parser is installed. ``unknown`` has the rule,
     subject and reason for what could not be evaluated.
     """
 
@@ -66,7 +67,7 @@ class WholeSet:
         )
         self.checked: list[Manifest] = []
         self.fields_checked: list[Manifest] = []
-        self.without_parser: list[Manifest] = []
+        self.skipped: list[Skipped] = []
         self.unknown: list[tuple[str, str, str]] = []
         self._manifests = {id(manifest.data): manifest for manifest in applied.manifests}
 
@@ -92,9 +93,10 @@ class WholeSet:
             column = 1
 
         source = f" (from {manifest.source})" if manifest.source else ""
-        field = node.field.removeprefix(manifest.root.field).removeprefix(".")
         message = f"{_subject(manifest, location.container)}: {mistake.seen}{source}"
-        return LintFinding.of(mistake, manifest.path, (line, column), field, message)
+        return LintFinding.of(
+            mistake, manifest.path, (line, column), manifest.own_field(node.field), message
+        )
 
 
 def _subject(manifest: Manifest, container: str) -> str:

@@ -49,6 +49,7 @@ def lint(
     """
     from pytest_k8sha.lint import output
     from pytest_k8sha.lint.chaos import linter
+    from pytest_k8sha.lint.engine import source
 
     if sarif and as_json:
         raise UsageError(
@@ -56,13 +57,12 @@ def lint(
         )
 
     bundle = linter.load_schemas(schemas) if schemas else None
-    files = linter.files(paths)
     fixed = []
     if fix:
-        for path in files:
+        for path in source.listing(*paths).files:
             fixed += linter.fix_file(path, bundle)
 
-    result = linter.lint(files, bundle, strict=strict)
+    result = linter.lint(paths, bundle, strict=strict)
     if sarif:
         console.dump(output.sarif(result))
     elif as_json:

@@ -14,9 +14,9 @@ from pytest_k8sha.core.yaml_io import tree
 from pytest_k8sha.experiments.faults import terms
 from pytest_k8sha.lint.chaos import k8sha_experiment
 from pytest_k8sha.lint.engine import documents, fixer, source, structure
-from pytest_k8sha.lint.engine.documents import TWICE, UNREADABLE, objects, version_and_kind
+from pytest_k8sha.lint.engine.documents import UNREADABLE, objects, version_and_kind
 from pytest_k8sha.lint.engine.finding import LintFinding, Report, Rule
-from pytest_k8sha.lint.engine.result import LintResult, apart_by_comments, split
+from pytest_k8sha.lint.engine.result import LintResult, split
 
 if TYPE_CHECKING:
     from types import ModuleType
@@ -150,30 +150,11 @@ class Linter:
         self._seen: dict[tuple[str, str, str], str] = {}
         self._unique_names: dict[tuple[str, str], tuple[str, str]] = {}
 
-    def file(self, path: Path) -> None:
-        """Lints a file, and adds its findings to the result. A file that cannot be read is a finding."""
-        try:
-            text = source.read(path)
-        except FileProblems as error:
-            problem = error.problems[0]
-            finding = UNREADABLE.finding(
-                problem.path, problem.line, int(problem.line > 0), "", problem.message
-            )
-            self.result.findings.append(finding)
-            self.result.files += 1
-        else:
-            self.text(text.replace("${namespace}", terms.ANY_NAMESPACE), str(path))
-
     def text(self, text: str, path: str) -> list[LintFinding]:
         """Lints a text and returns its findings, which are also added to the result."""
-        lines, newline = split(text)
-        report = Report(path, lines, newline)
-        parsed, syntax_errors = tree.parse(text)
-        for problem in syntax_errors:
-            rule = UNREADABLE if problem.fatal or problem.invalid_value else TWICE
-            report.findings.append(
-                rule.finding(path, problem.line, problem.column, problem.field, problem.message)
-            )
+        report = Report(path, *split(text))
+        parsed, mistakes = tree.parse(text)
+        report.findings += [documents.syntax_error(UNREADABLE, path, each) for each in mistakes]
 
         count = 0
         for document in parsed:
@@ -186,12 +167,9 @@ class Linter:
             message = f"the file contains no object of {' or '.join([*groups, terms.GROUP])}"
             report.add(k8sha_experiment.NOTHING, None, message)
 
-        kept, allowed = apart_by_comments(self._ordered(report.findings), lines)
-        self.result.allowed += allowed
-        self.result.findings += kept
         self.result.files += 1
         self.result.objects += count
-        return kept
+        return self.result.add(_distinct(report.findings), text, strict=self.strict)
 
     def _lint_object(self, report: Report, root: Node, document: tree.Document) -> bool:
         """Lints one object, and returns whether it is an experiment."""
@@ -270,46 +248,34 @@ class Linter:
                 message = f"{name!r} is also defined for another namespace in {first_location}"
                 report.add(rule, node, message)
 
-    def _ordered(self, findings: list[LintFinding]) -> list[LintFinding]:
-        """Returns each finding once, sorted by position."""
-        explained = {(f.line, f.column) for f in findings if f.rule is not structure.PATTERN}
-        unique = {}
-        for finding in findings:
-            place = (finding.line, finding.column)
-            if finding.rule is structure.PATTERN and place in explained:
-                continue  # another rule says more about this value than the pattern of the CRD
 
-            key = (*place, finding.rule.id, finding.message)
-            if self.strict and finding.severity == "warning":
-                unique[key] = replace(finding, severity="error")
-            else:
-                unique[key] = finding
-
-        return sorted(unique.values(), key=lambda f: (f.line, f.column, f.rule.id))
+def _distinct(findings: list[LintFinding]) -> Iterable[LintFinding]:
+    """Returns each finding once. Any other rule says more about a value than the pattern of its CRD."""
+    explained = {(f.line, f.column) for f in findings if f.rule is not structure.PATTERN}
+    unique = {}
+    for finding in findings:
+        place = (finding.line, finding.column)
+        if finding.rule is not structure.PATTERN or place not in explained:
+            unique[place, finding.rule.id, finding.message] = finding
+    return unique.values()
 
 
 def lint(paths: Iterable[Path], bundle: Bundle | None = None, *, strict: bool = False) -> Result:
-    """Lints files and folders (their ``*.yaml``, ``*.yml`` and ``*.json``)."""
+    """Lints files and folders. What cannot be read is a finding."""
     linter = Linter(bundle, strict=strict)
-    for path in files(paths):
-        linter.file(path)
+    listing = source.listing(*paths)
+    problems = list(dict.fromkeys(listing.problems))
+    for path in listing.files:
+        try:
+            text = source.read(path)
+        except FileProblems as error:
+            problems += error.problems
+        else:
+            linter.text(text.replace("${namespace}", terms.ANY_NAMESPACE), str(path))
+
+    linter.result.findings[:0] = [documents.unreadable(UNREADABLE, each) for each in problems]
+    linter.result.files += len(problems)
     return linter.result
-
-
-def files(paths: Iterable[Path]) -> list[Path]:
-    """Expands folders to the manifests below them. Other paths are kept, even if they do not exist."""
-    manifests: list[Path] = []
-    for path in paths:
-        if not path.is_dir():
-            manifests.append(path)
-            continue
-
-        # A folder that cannot be listed, or that has no manifest, gets a path that is reported as unreadable.
-        listing = source.listing(path)
-        unlisted = [Path(problem.path) for problem in listing.problems]
-        below = listing.files + unlisted
-        manifests += below or [path / "*.yaml"]
-    return list(dict.fromkeys(manifests))
 
 
 def fix_file(path: Path, bundle: Bundle | None = None) -> list[LintFinding]:

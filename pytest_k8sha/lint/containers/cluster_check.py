@@ -120,11 +120,11 @@ def _judge_template(inventory: Inventory, pod: Pod) -> Iterator[Finding]:
         if _is_disproved(inventory, pod, mistake):
             continue
 
-        if mistake.rule == memory.MEMORY:
+        if mistake.rule == memory.MEMORY.id:
             others.append(_combined(pod, [mistake]))
         elif severity_of(mistake) == "error":
             errors.append(mistake)
-        elif mistake.rule == PROBE_PORT:
+        elif mistake.rule == PROBE_PORT.id:
             others.append(uncertain(_combined(pod, [mistake])))
 
     if errors or not others:
@@ -150,14 +150,14 @@ def _is_disproved(inventory: Inventory, pod: Pod, mistake: Finding) -> bool:
     if workload is None:
         return False
 
-    if mistake.rule == PROBE_PORT:
+    if mistake.rule == PROBE_PORT.id:
         pods = inventory.pods_of(workload)
         # A pod on a simulated node is ready without any probe.
         return (
             bool(pods) and all(map(is_ready, pods)) and not any(map(is_simulated, inventory.nodes))
         )
 
-    if mistake.rule == memory.MEMORY:  # a vertical autoscaler gives the pods another limit
+    if mistake.rule == memory.MEMORY.id:  # a vertical autoscaler gives the pods another limit
         name = source_of(mistake).container
         containers = (*workload.containers, *inventory.running_containers(workload))
         limits = {value_at(c, "resources.limits.memory") for c in containers if c["name"] == name}

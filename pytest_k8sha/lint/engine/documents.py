@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.lint.engine.finding import Report, Rule, Severity
+from pytest_k8sha.lint.engine.finding import LintFinding, Report, Rule, Severity
 from pytest_k8sha.lint.engine.structure import describe_type
 
 if TYPE_CHECKING:
-    from pytest_k8sha.core.yaml_io.tree import Node
+    from pytest_k8sha.core.errors import FileProblem
+    from pytest_k8sha.core.yaml_io.tree import Mistake, Node
 
 UNREADABLE = Rule(
     "CHL-001",
@@ -32,6 +33,18 @@ NOT_AN_OBJECT = Rule(
     "may belong to another program.",
     "write apiVersion and kind",
 )
+
+
+def unreadable(rule: Rule, problem: FileProblem) -> LintFinding:
+    """Reports an input that cannot be read. ``rule`` is the command's rule for that."""
+    column = 1 if problem.line else 0
+    return rule.finding(problem.path, problem.line, column, problem.field, problem.message)
+
+
+def syntax_error(rule: Rule, path: str, mistake: Mistake) -> LintFinding:
+    """Reports a key that is given twice, or else invalid YAML under ``rule``."""
+    reported = rule if mistake.fatal or mistake.invalid_value else TWICE
+    return reported.finding(path, mistake.line, mistake.column, mistake.field, mistake.message)
 
 
 def objects(root: Node) -> list[Node]:

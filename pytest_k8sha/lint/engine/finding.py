@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import re
 from dataclasses import KW_ONLY, dataclass, field, replace
-from typing import TYPE_CHECKING, Any, Literal, Self, cast
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple, cast
 
 from pytest_k8sha.core import finding as core
 from pytest_k8sha.core.model import ObjectRef, Purpose, Verdict
@@ -68,8 +68,8 @@ class FieldPath:
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class Rule(str):
-    """A lint rule. Its ``id`` is stable and never reused. As a string, which `Finding.rule` holds, a rule is its id::
+class Rule:
+    """A lint rule. Its ``id``, which `Finding.rule` holds, is stable and never reused::
 
         NO_BACKUP = Rule(
             "EXA-001", "warning", "A cache without a backup", "Its data is lost with its pod.", "set spec.backup"
@@ -82,7 +82,7 @@ class Rule(str):
 
     id: str
     severity: Severity
-    title: str = field()  # type: ignore[assignment]  # without field(), str.title would be the default
+    title: str
     why: str
     remedy: str
     fix: str = ""
@@ -90,8 +90,8 @@ class Rule(str):
     not_broken: tuple[str, ...] = ()
     broken_warnings: tuple[str, ...] = ()
 
-    def __new__(cls, id: str, *_: object, **__: object) -> Self:  # noqa: A002
-        return str.__new__(cls, id)
+    def __str__(self) -> str:
+        return self.id
 
     @property
     def anchor(self) -> str:
@@ -114,13 +114,13 @@ class Rule(str):
 
         file = at.file.name if at.file else ""
         line = 0 if at.line is None else at.line + 1
-        location = core.Location(_dotted(at.path), file, line, at)
+        location = core.Location(_dotted(at.path), file, line, _Origin(self, at))
 
         return core.Finding(
             str(ref or file),
             Verdict.FAILED,
             message,
-            self,
+            self.id,
             remedy or self.remedy,
             code=code,
             object=ref,
@@ -131,6 +131,13 @@ class Rule(str):
     def finding(self, path: str, line: int, column: int, field: str, message: str) -> LintFinding:
         """Returns a finding with this rule's severity and remedy."""
         return LintFinding(path, line, column, self, self.severity, field, message, self.remedy)
+
+
+class _Origin(NamedTuple):
+    """What `Rule.failed` keeps in the ``location`` of a finding."""
+
+    rule: Rule
+    at: FieldPath
 
 
 def _dotted(path: tuple[str | int, ...]) -> str:
@@ -146,18 +153,22 @@ def without_indexes(path: str) -> str:
 
 def source_of(finding: core.Finding) -> FieldPath:
     """Returns the field that was passed to `Rule.failed`."""
-    return cast("FieldPath", finding.location.source)
+    return cast("_Origin", finding.location.source).at
+
+
+def _rule_of(finding: core.Finding) -> Rule:
+    return cast("_Origin", finding.location.source).rule
 
 
 def severity_of(finding: core.Finding) -> Severity:
     """Returns the severity of a lint rule's finding: its own, or else that of its rule."""
-    return cast("Severity", finding.severity or cast("Rule", finding.rule).severity)
+    return cast("Severity", finding.severity or _rule_of(finding).severity)
 
 
 def moved(finding: core.Finding, at: FieldPath, prefix: str = "") -> core.Finding:
     """Returns a lint rule's finding for another field, with a prefix before its message."""
     severity = cast("Severity | None", finding.severity)
-    return cast("Rule", finding.rule).failed(
+    return _rule_of(finding).failed(
         finding.code, at, prefix + finding.seen, finding.remedy, severity
     )
 
@@ -212,9 +223,8 @@ class LintFinding:
         finding: core.Finding, path: str, position: tuple[int, int], field: str, message: str
     ) -> LintFinding:
         """Places a lint rule's finding at a line and column."""
-        rule = cast("Rule", finding.rule)
+        rule = _rule_of(finding)
         severity = severity_of(finding)
-        remedy = finding.remedy
         is_certain = finding.code.partition(":")[0] in rule.broken_warnings
         return LintFinding(
             path,
@@ -223,10 +233,9 @@ class LintFinding:
             severity,
             field,
             message,
-            remedy,
-            (),
-            finding.code,
-            finding.object,
+            finding.remedy,
+            code=finding.code,
+            object=finding.object,
             has_broken_cause=is_certain and severity == "warning",
         )
 
@@ -325,9 +334,10 @@ class Report:
         remedy: str = "",
         severity: Severity | None = None,
         edits: tuple[Edit, ...] = (),
-    ) -> None:
-        """Adds a finding at the value of ``node``, or at its key if ``key`` is set. Without a node, the finding is
-        about the whole file."""
+        code: str = "",
+    ) -> LintFinding:
+        """Adds and returns a finding at the value of ``node``, or at its key if ``key`` is set. Without a node, the
+        finding is about the whole file."""
         place = (0, 0)
         name = ""
         if node is not None:
@@ -336,9 +346,9 @@ class Report:
 
         severity = severity or rule.severity
         remedy = remedy or rule.remedy
-        self.findings.append(
-            LintFinding(self.path, *place, rule, severity, name, message, remedy, edits)
-        )
+        finding = LintFinding(self.path, *place, rule, severity, name, message, remedy, edits, code)
+        self.findings.append(finding)
+        return finding
 
     def excuse(self, node: Node, name: str) -> None:
         """Suppresses the finding that ``name`` is missing from ``node``, because another rule covers it."""

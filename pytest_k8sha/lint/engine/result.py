@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass, field
+from collections.abc import Iterable
+from dataclasses import dataclass, field, replace
 from functools import cache, partial
 from typing import TYPE_CHECKING, Any, ClassVar
 
@@ -14,7 +15,7 @@ if TYPE_CHECKING:
 
 NOTHING_EVALUATED = 5
 _UNREADABLE = {UNREADABLE.id, "LNT-001"}
-"""The rule of each command for a file that cannot be read."""
+"""The rule of each command for a file that cannot be read. No comment allows it."""
 
 BREAKS = "\n", "\r", "\x85", "\u2028", "\u2029"
 """The line breaks of YAML."""
@@ -41,12 +42,31 @@ class LintResult:
     allowed: list[LintFinding] = field(default_factory=list)
     accepted: list[LintFinding] = field(default_factory=list, kw_only=True)
 
+    def add(self, findings: Iterable[LintFinding], text: str, *, strict: bool) -> list[LintFinding]:
+        """Adds the findings of one file, by position, and returns those that no comment in its ``text`` allows.
+        ``strict`` turns warnings into errors."""
+        lines = split(text)[0] if "k8sha" in text else []
+        allowed_on = cache(partial(_allowed_ids, lines))  # a long line can have many findings
+
+        kept = []
+        for finding in sorted(findings, key=_order_in_file):
+            if strict and finding.severity == "warning":
+                finding = replace(finding, severity="error", strict=True)
+
+            if finding.rule.id in allowed_on(finding.line) - _UNREADABLE:
+                self.allowed.append(finding)
+            else:
+                kept.append(finding)
+
+        self.findings += kept
+        return kept
+
     def count(self, severity: str) -> int:
         return sum(f.severity == severity for f in self.findings)
 
     @property
     def unreadable(self) -> bool:
-        return any(finding.rule in _UNREADABLE for finding in self.findings)
+        return any(finding.rule.id in _UNREADABLE for finding in self.findings)
 
     @property
     def nothing_checked(self) -> bool:
@@ -82,20 +102,9 @@ class LintResult:
         return [by_id[id_] for id_ in sorted(by_id)]
 
 
-def apart_by_comments(
-    findings: list[LintFinding], lines: list[str]
-) -> tuple[list[LintFinding], list[LintFinding]]:
-    """Splits findings into those that remain and those that a comment allows. An unreadable file is never allowed."""
-    allowed_on = cache(partial(_allowed_ids, lines))  # a long line can have many findings
-
-    kept = []
-    allowed = []
-    for finding in findings:
-        if finding.rule.id in allowed_on(finding.line) and finding.rule not in _UNREADABLE:
-            allowed.append(finding)
-        else:
-            kept.append(finding)
-    return kept, allowed
+def _order_in_file(finding: LintFinding) -> tuple[bool, int, int, str]:
+    """Returns the sort key of a finding: by position, but what cannot be read comes first."""
+    return finding.rule.id not in _UNREADABLE, finding.line, finding.column, finding.rule.id
 
 
 def _allowed_ids(lines: list[str], number: int) -> set[str]:

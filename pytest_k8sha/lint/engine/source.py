@@ -15,20 +15,36 @@ SUFFIXES = (*yaml_io.SUFFIXES, ".json")
 
 @dataclass
 class Listing:
-    """The content of a folder and its subfolders. ``skipped`` has the reason for each path that may hold manifests but
-    is not read; ``problems`` are the folders that cannot be listed."""
+    """The files of the input. ``skipped`` has the reason for each path that may hold manifests but is not read.
+    ``problems`` are the paths that do not exist, and the folders that cannot be listed or have no manifest."""
 
     files: list[Path] = field(default_factory=list)
     skipped: dict[Path, str] = field(default_factory=dict)
     problems: list[FileProblem] = field(default_factory=list)
 
 
-def listing(folder: Path, *, also: Callable[[str], bool] = lambda _: False) -> Listing:
-    """The YAML and JSON files below a folder, and those whose name ``also`` accepts, sorted by path."""
+def listing(*paths: Path, also: Callable[[str], bool] = lambda _: False) -> Listing:
+    """Replaces each folder with the YAML and JSON files below it, and those whose name ``also`` accepts."""
     result = Listing()
+    for path in paths:
+        if os.path.isdir(path):  # noqa: PTH112 - never raises
+            result.files += _files_below(path, also, result)
+        elif os.path.lexists(path):
+            result.files.append(path)
+        else:
+            result.problems.append(FileProblem(str(path), 0, "", "does not exist"))
+
+    result.files = list(dict.fromkeys(result.files))
+    return result
+
+
+def _files_below(folder: Path, also: Callable[[str], bool], result: Listing) -> list[Path]:
+    """Returns the files of a folder, sorted by path. Adds what it leaves out to ``result``."""
+    files = []
+    problems = []
 
     def unlisted(error: OSError) -> None:
-        result.problems.append(
+        problems.append(
             FileProblem(str(error.filename), 0, "", f"cannot be read: {error.strerror}")
         )
 
@@ -48,14 +64,17 @@ def listing(folder: Path, *, also: Callable[[str], bool] = lambda _: False) -> L
             lower = name.lower()
             if lower.endswith(SUFFIXES) or also(name):
                 if os.path.isfile(path):  # noqa: PTH113
-                    result.files.append(path)
+                    files.append(path)
                 else:
                     result.skipped[path] = "not a regular file"
             elif ".yaml." in lower or ".yml." in lower or lower.endswith((".jsonnet", ".cue")):
                 result.skipped[path] = "not named *.yaml, *.yml or *.json"
 
-    result.files.sort()
-    return result
+    if not files and not problems:
+        problems.append(FileProblem(str(folder), 0, "", "contains no *.yaml, *.yml or *.json file"))
+
+    result.problems += problems
+    return sorted(files)
 
 
 def read(path: Path) -> str:

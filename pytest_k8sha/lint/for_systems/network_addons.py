@@ -126,7 +126,7 @@ def certainty(scope: Scope) -> Severity:
 
 def is_error_or_unused(mistake: Finding) -> bool:
     """Whether a mistake in a policy fails it on a cluster, where all the pods that it could select are known."""
-    return is_error(mistake) or mistake.rule is UNUSED_POLICY
+    return is_error(mistake) or mistake.rule == UNUSED_POLICY.id
 
 
 def value_of(at: FieldPath) -> Any:

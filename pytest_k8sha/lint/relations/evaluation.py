@@ -92,7 +92,7 @@ _RULES = {
 class Evaluation:
     """What the relations found in one set of manifests.
 
-    ``rules`` has those of the systems by id. ``unresolved`` has the references to custom resources that may exist
+    ``rules`` has those that a relation may name. ``unresolved`` has the references to custom resources that may exist
     elsewhere, if the manifests have others of the kind. ``checked`` has the objects with a decided relation.
     """
 
@@ -109,10 +109,7 @@ class Evaluation:
         """Adds a finding about the value ``name``. The rule, code and remedy of the relation replace the general
         ones."""
         code, message, remedy, is_certain = problem
-        general = next(
-            (rule for rule in _RULES.values() if rule == relation.rule), _RULES[type(relation)]
-        )
-        rule = self.rules.get(relation.rule, general)
+        rule = self.rules.get(relation.rule, _RULES[type(relation)])
 
         # helm renders an unknown namespace as default, so only another namespace is certain to be the real one.
         is_placed = (
@@ -153,7 +150,8 @@ def evaluate(whole_set: WholeSet) -> Iterator[LintFinding]:
 def _evaluation(whole_set: WholeSet) -> Evaluation:
     inputs = whole_set.inputs
     declarations = [each for entry in inputs.rules for each in entry.declarations]
-    result = Evaluation({rule.id: rule for each in declarations for rule in each.rules})
+    of_systems = [rule for each in declarations for rule in each.rules]
+    result = Evaluation({rule.id: rule for rule in (*_RULES.values(), *of_systems)})
 
     roots = _roots_by_kind(whole_set.applied)
     links: list[Link] = []
@@ -226,7 +224,7 @@ def amount_mistakes(obj: Object, file: Path, rule: Rule) -> list[Finding]:
 
 def count_mistakes(objects: Sequence[Object], relations: Sequence[Relation]) -> list[Finding]:
     """Applies the limits and quorums among the relations to the objects of their kinds."""
-    result = Evaluation({})
+    result = Evaluation({rule.id: rule for rule in _RULES.values()})
     roots = [Field(obj, FieldPath(obj)) for obj in objects]
     for relation in relations:
         if isinstance(relation, (Limit, Quorum)):

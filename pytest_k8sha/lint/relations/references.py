@@ -11,7 +11,7 @@ from fnmatch import fnmatchcase
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from pytest_k8sha.core.kubernetes.objects import annotations_of, is_kubernetes_group, value_at
+from pytest_k8sha.core.kubernetes.objects import annotations_of, value_at
 from pytest_k8sha.lint.engine.finding import FieldPath
 from pytest_k8sha.lint.relations.paths import Field, find
 from pytest_k8sha.lint.relations.schema import Kind, Reference, kinds_in
@@ -243,7 +243,7 @@ class Resolver:
         """The custom resources that contain each word."""
         mentions = defaultdict(set)
         for manifest in self.applied.manifests:
-            if _is_of_add_on(manifest):
+            if manifest.is_of_add_on:
                 text = f"{manifest.data.get('spec')} {manifest.name if 'Secret' in manifest.kind else ''}"
                 for token in re.findall(r"[\w-]+", text) + re.findall(r"[\w.-]+", text):
                     mentions[token].add(id(manifest))
@@ -321,10 +321,8 @@ def _missing_keys(link: Link, target: Manifest, applied: ManifestSet) -> Iterato
 
 def _may_get_keys(link: Link, applied: ManifestSet) -> bool:
     """Whether a controller or a Job may add keys to the ConfigMap or Secret that a reference names."""
-    for manifest in applied.manifests:
-        if manifest.ref != link.source.ref and _may_write(manifest, link.name):
-            return True
-    return False
+    others = (manifest for manifest in applied.manifests if manifest.ref != link.source.ref)
+    return any(_may_write(manifest, link.name) for manifest in others)
 
 
 def _may_write(manifest: Manifest, name: str) -> bool:
@@ -337,7 +335,7 @@ def _may_write(manifest: Manifest, name: str) -> bool:
     if manifest.kind in {"Role", "ClusterRole"}:
         return any(_allows_change(rule, name) for rule in manifest.data.get("rules") or ())
 
-    if not _is_of_add_on(manifest):
+    if not manifest.is_of_add_on:
         return False
 
     spec = manifest.root.get("spec")
@@ -350,10 +348,6 @@ def _may_write(manifest: Manifest, name: str) -> bool:
 def _allows_change(rule: Mapping[str, list[str]], name: str) -> bool:
     may_write = not {"update", "patch", "*"}.isdisjoint(rule.get("verbs") or ())
     return may_write and name in (rule.get("resourceNames") or ())
-
-
-def _is_of_add_on(manifest: Manifest) -> bool:
-    return not is_kubernetes_group(manifest.group)
 
 
 def _is_unused_volume(link: Link) -> bool:

@@ -107,13 +107,12 @@ def _expand(
     for path in dict.fromkeys(paths):
         if str(path) == "-":
             _read_stdin(result, io.BytesIO(stdin) if isinstance(stdin, bytes) else stdin)
-        elif os.path.isdir(path):  # noqa: PTH112 - never raises
-            for file in _list(result, path, test_data=test_data):
-                files.setdefault(file, path)
-        elif os.path.lexists(path):
-            files[path] = path
-        else:
-            result.problems.append(FileProblem(str(path), 0, "", "does not exist"))
+            continue
+
+        for file in _list(result, path, test_data=test_data):
+            # A file that the user names is explicit, even if its folder came first.
+            if file == path or file not in files:
+                files[file] = path
     return files
 
 
@@ -172,9 +171,9 @@ def _add_rendering(result: Texts, group: roots.Group, rendering: roots.Rendering
             result.problems += unrendered.syntax_errors(file, text)
 
 
-def _list(result: Texts, folder: Path, *, test_data: bool) -> list[Path]:
-    """Returns the files to lint below a folder, and adds what it leaves out to ``result``."""
-    listing = source.listing(folder, also=is_known_name)
+def _list(result: Texts, argument: Path, *, test_data: bool) -> list[Path]:
+    """Returns a file, or the files to lint below a folder, and adds what it leaves out to ``result``."""
+    listing = source.listing(argument, also=is_known_name)
     result.problems += listing.problems
     for path, reason in listing.skipped.items():
         is_folder = os.path.isdir(path)  # noqa: PTH112 - never raises
@@ -182,18 +181,15 @@ def _list(result: Texts, folder: Path, *, test_data: bool) -> list[Path]:
             Skipped("folder" if is_folder else "file", str(path), reason, str(path))
         )
 
-    if not listing.files and not listing.problems:
-        message = "contains no *.yaml, *.yml or *.json file"
-        result.problems.append(FileProblem(str(folder), 0, "", message))
     if test_data:
         return listing.files
 
     files = []
     left_out = set()
     for file in listing.files:
-        test_folder = _test_data_folder(file.relative_to(folder))
+        test_folder = _test_data_folder(file.relative_to(argument))
         if test_folder:
-            left_out.add(folder / test_folder)
+            left_out.add(argument / test_folder)
         else:
             files.append(file)
 

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from functools import cached_property, lru_cache
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.kubernetes.objects import is_kubernetes_group
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.lint.sources import skipped
 from pytest_k8sha.lint.sources.skipped import Skipped
@@ -42,6 +43,11 @@ class Manifest:
         return str(self.data["apiVersion"]).rpartition("/")[0]
 
     @property
+    def is_of_add_on(self) -> bool:
+        """Whether its API group is not one of Kubernetes' own, such as ``apps`` or ``gateway.networking.k8s.io``."""
+        return not is_kubernetes_group(self.group)
+
+    @property
     def name(self) -> str:
         return str(self.data["metadata"].get("name") or self.data["metadata"].get("generateName"))
 
@@ -52,6 +58,10 @@ class Manifest:
     @property
     def ref(self) -> ObjectRef:
         return ObjectRef(self.kind, self.name, self.namespace, str(self.data["apiVersion"]))
+
+    def own_field(self, field: str) -> str:
+        """Returns a field of its document without the way to the object, such as ``items[0]`` in a List."""
+        return field.removeprefix(self.root.field).removeprefix(".")
 
     def as_skipped(self, reason: str) -> Skipped:
         """Returns the entry that lists the object as not checked."""

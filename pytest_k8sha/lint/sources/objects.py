@@ -10,20 +10,21 @@ import re
 from bisect import bisect_right
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
+from pathlib import Path
 from typing import Any
 
+from pytest_k8sha.core import commands
 from pytest_k8sha.core.kubernetes.objects import labels_of
 from pytest_k8sha.core.yaml_io import tree
 from pytest_k8sha.lint import api_versions, constraints, secret_values, validation
 from pytest_k8sha.lint.declarations import lint_rule
-from pytest_k8sha.lint.engine.documents import TWICE, objects
-from pytest_k8sha.lint.engine.finding import LintFinding, Rule
+from pytest_k8sha.lint.engine.documents import objects, syntax_error
+from pytest_k8sha.lint.engine.finding import LintFinding, Report, Rule
 from pytest_k8sha.lint.for_systems import resource_fields
 from pytest_k8sha.lint.sources import skipped
 from pytest_k8sha.lint.sources.files import STDIN, Text
 from pytest_k8sha.lint.sources.manifest import Manifest
 from pytest_k8sha.lint.sources.skipped import Skipped
-from pytest_k8sha.lint.sources.unrendered import argument
 from pytest_k8sha.lint.sources.variables import Variables
 from pytest_k8sha.lint.validation import REFUSED, REMOVED, UNKNOWN
 
@@ -79,8 +80,10 @@ def read(text: Text) -> Document:
 
     result = Document(may_be_patch=text.may_be_patch)
     for mistake in mistakes:
-        finding = _syntax_finding(text, mistake)
+        finding = syntax_error(UNREADABLE, text.path, mistake)
         if _is_escaped_dollar(text, mistake):
+            message = "\\$ is not an escape sequence of YAML"
+            finding = replace(finding, message=message, remedy="remove the backslash before each $")
             repaired = _without_escaped_dollars(text.text)
             if repaired != text.text:
                 # Without the backslashes, the rest can be checked.
@@ -106,16 +109,6 @@ def _unrendered_template(text: Text, mistake: tree.Mistake) -> LintFinding:
     remedy = "render it with its template engine and pipe the result to k8sha lint -, or quote a literal {{"
     finding = UNREADABLE.finding(text.path, mistake.line, mistake.column, mistake.field, message)
     return secret_values.without_key(replace(finding, remedy=remedy))
-
-
-def _syntax_finding(text: Text, mistake: tree.Mistake) -> LintFinding:
-    """Reports invalid YAML, or a key that is given twice."""
-    rule = UNREADABLE if mistake.fatal or mistake.invalid_value else TWICE
-    finding = rule.finding(text.path, mistake.line, mistake.column, mistake.field, mistake.message)
-    if _is_escaped_dollar(text, mistake):
-        message = "\\$ is not an escape sequence of YAML"
-        return replace(finding, message=message, remedy="remove the backslash before each $")
-    return finding
 
 
 def _without_escaped_dollars(text: str) -> str:
@@ -328,14 +321,13 @@ def _nested_objects(node: tree.Node) -> Iterator[tree.Node]:
 def _unresolved(manifest: Manifest, node: tree.Node) -> LintFinding:
     """Reports a variable such as ``${REPLICAS}`` in a non-string field. GNU envsubst knows only the simplest form."""
     tool = "flux envsubst" if re.search(r"\$\{\w+[^\w}]", node.raw) else "envsubst"
-    command = f"… | {tool}" if manifest.path == STDIN else f"{tool} < {argument(manifest.path)}"
+    file = commands.command("{}", Path(manifest.path))
+    command = f"… | {tool}" if manifest.path == STDIN else f"{tool} < {file}"
     message = f"it has the variable {Variables.describe(node)} and was not rendered: {command} | k8sha lint -"
     remedy = (
         "export the variables and substitute them, or give each a default, as in ${replicas:=3}"
     )
-    return LintFinding(
-        manifest.path, *node.place, UNREADABLE, UNREADABLE.severity, node.field, message, remedy
-    )
+    return Report(manifest.path).add(UNREADABLE, node, message, remedy=remedy)
 
 
 def _helm_sources(text: str) -> list[tuple[int, str]]:

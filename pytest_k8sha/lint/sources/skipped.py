@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Literal
 
@@ -28,26 +28,6 @@ RELEASE_KINDS: ExtensionPoint[ReleaseKind] = ExtensionPoint(
     "LintSupport.release_kinds", ReleaseKind
 )
 
-
-class _KindsByGroup(Mapping[str, tuple[str, ...]]):
-    """A view of `RELEASE_KINDS`. Looking up a built-in group such as ``apps`` does not load the systems."""
-
-    def __getitem__(self, group: str) -> tuple[str, ...]:
-        if "." in group and (
-            kinds := tuple(item.kind for item in RELEASE_KINDS if item.api_group == group)
-        ):
-            return kinds
-        raise KeyError(group)
-
-    def __iter__(self) -> Iterator[str]:
-        return iter(dict.fromkeys(item.api_group for item in RELEASE_KINDS))
-
-    def __len__(self) -> int:
-        return len({item.api_group for item in RELEASE_KINDS})
-
-
-RELEASES: Mapping[str, tuple[str, ...]] = _KindsByGroup()
-"""The release kinds of all systems, by API group."""
 
 NOT_A_MANIFEST = "not a Kubernetes manifest"
 NOT_RENDERED = "remote or generated; pipe the rendered manifests to k8sha lint -"
@@ -85,7 +65,9 @@ class Skipped:
 
 def is_release(group: str, kind: str) -> bool:
     """Whether objects of this API group and kind deploy a chart or a repository."""
-    return kind in RELEASES.get(group, ())
+    if "." not in group:
+        return False  # without loading the systems
+    return any((entry.api_group, entry.kind) == (group, kind) for entry in RELEASE_KINDS)
 
 
 def summary(skipped: Sequence[Skipped]) -> Iterator[str]:

@@ -19,7 +19,6 @@ from os.path import isdir, isfile
 from pathlib import Path
 from typing import Any
 
-from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import FileProblem, FileProblems
 from pytest_k8sha.core.yaml_io import tree
 from pytest_k8sha.lint.engine import source
@@ -241,7 +240,6 @@ class Unrendered:
     """The ``files`` that are not linted on their own, and the ``roots``: the packages that no other one includes."""
 
     files: set[Path] = field(default_factory=set)
-    problems: list[FileProblem] = field(default_factory=list)
     skipped: list[Skipped] = field(default_factory=list)
     roots: list[Package] = field(default_factory=list)
 
@@ -363,7 +361,6 @@ def _changed_kinds(folder: Path, data: dict[str, Any]) -> set[str] | None:
 
         if data.keys() <= _HARMLESS and all(kind.isalnum() for kind in kinds):
             return kinds
-        return None
     return None
 
 
@@ -446,8 +443,3 @@ def real_path(path: Path) -> Path:
     `pytest_k8sha.lint.sources.files.read` clears the cache, because links and the working directory may change.
     """
     return Path(os.path.realpath(path))  # unlike Path.resolve, it accepts a loop of links
-
-
-def argument(path: Path | str) -> str:
-    """Quotes a path as one argument of a shell command."""
-    return commands.command("{}", Path(path))

@@ -100,8 +100,7 @@ def custom_resources(whole_set: WholeSet) -> Iterator[LintFinding]:
         if not shapes:
             continue
 
-        (path,) = (manifest.path for manifest in applied.of_kind(KIND) if manifest.data is crd)
-        first_in_same_file = _first_written_in(path, instances)
+        first_in_same_file = _first_written_in(whole_set.manifest_of(crd).path, instances)
         for manifest in instances:
             findings = _violations(manifest, shapes)
             if manifest is first_in_same_file:
@@ -124,8 +123,10 @@ def _same_file(manifest: Manifest) -> LintFinding:
     report = Report(manifest.path)
     message = "the first kubectl apply of this file fails, because kubectl looks up all kinds before it creates any"
     remedy = f"move the definition of {manifest.kind} to a file that is applied first"
-    report.add(DEFINITION, manifest.root.get("kind"), message, remedy=remedy, severity="note")
-    return replace(report.findings[0], code="defined-in-same-file")
+    kind = manifest.root.get("kind")
+    return report.add(
+        DEFINITION, kind, message, remedy=remedy, severity="note", code="defined-in-same-file"
+    )
 
 
 def _shape(version: Object) -> Shape:
@@ -186,7 +187,7 @@ def _violations(manifest: Manifest, shapes: dict[str, Shape]) -> list[LintFindin
             finding,
             rule=SCHEMA,
             severity=SCHEMA.severity,
-            field=finding.field.removeprefix(manifest.root.field).removeprefix("."),
+            field=manifest.own_field(finding.field),
             message=f"{manifest.kind} {manifest.name}: {finding.message}",
             edits=(),
             code=CODES.get(finding.rule, "invalid-value"),

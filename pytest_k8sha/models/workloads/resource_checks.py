@@ -5,14 +5,20 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import KW_ONLY, dataclass, replace
 from functools import partial, reduce
 from inspect import Parameter, Signature
-from typing import TYPE_CHECKING, Any, Self
+from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.catalogue.declaration import Cause, check
-from pytest_k8sha.core.errors import K8shaError, NotEvaluated, UsageError
+from pytest_k8sha.core.errors import (
+    Inconclusive,
+    K8shaError,
+    NotEvaluated,
+    RequestError,
+    UsageError,
+)
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.fix import Fix
 from pytest_k8sha.core.safety.free_text import redact_text
@@ -27,11 +33,14 @@ if TYPE_CHECKING:
     FixBuilder = Callable[[ConnectedCluster, Object, "Problem"], Fix | None]
     """Returns the fix for a problem if that depends on other objects, such as the nodes; None if no fix is safe."""
 
+    FindProblems = Callable[[Object], Iterable["Problem | str"] | None]
+
 ATTRIBUTE = "__k8sha_resource_rule__"
 
 
-class Problem(str):
-    """The message of a problem with an object.
+@dataclass
+class Problem:
+    """A problem with an object.
 
     ``code`` is the cause code, which identifies the finding from run to run. ``field`` is a path such as
     ``spec.pools[0].size``, from which the linter gets the line. ``remedy`` replaces the remedy of the check, and
@@ -48,37 +57,33 @@ class Problem(str):
                 yield Problem("it has one replica", "single-replica", "spec.replicas", patch=patch)
     """
 
-    __slots__ = ("cause_title", "code", "effect", "field", "patch", "remedy")
-    code: str
-    field: str
-    remedy: str
-    patch: dict[str, Any]
-    effect: str
-    cause_title: str
+    message: str
+    code: str = ""
+    field: str = ""
+    _: KW_ONLY
+    remedy: str = ""
+    patch: dict[str, Any] | None = None
+    effect: str = ""
+    title: str = ""
 
-    def __new__(
-        cls,
-        message: str,
-        code: str = "",
-        field: str = "",
-        *,
-        remedy: str = "",
-        patch: dict[str, Any] | None = None,
-        effect: str = "",
-        title: str = "",
-    ) -> Self:
-        if patch is not None and not isinstance(patch, dict):
+    def __post_init__(self) -> None:
+        if self.patch is not None and not isinstance(self.patch, dict):
             reason = "the patch of a Problem must be a dict, as for `kubectl patch --type merge`"
-            raise UsageError(reason, value=repr(patch))
+            raise UsageError(reason, value=repr(self.patch))
 
-        problem = super().__new__(cls, message)
-        problem.code = code
-        problem.field = field
-        problem.remedy = remedy
-        problem.effect = effect
-        problem.cause_title = title
-        problem.patch = json.loads(json.dumps(patch or {}))  # the record must be able to store it
-        return problem
+        self.patch = json.loads(json.dumps(self.patch or {}))  # the record must be able to store it
+
+    def __str__(self) -> str:
+        return self.message
+
+    @property
+    def cause_title(self) -> str:
+        """The same as ``title``."""
+        return self.title
+
+
+def _as_problem(problem: Problem | str) -> Problem:
+    return problem if isinstance(problem, Problem) else Problem(problem)
 
 
 def describe_patch(patch: Mapping[str, Any]) -> str:
@@ -134,53 +139,57 @@ def fix_for(
         return None
 
 
-def combine(problems: Iterable[str], remedy: str) -> list[Problem]:
+def combine(problems: Iterable[Problem | str], remedy: str) -> list[Problem]:
     """Returns one `Problem` that joins all the problems of an object; an empty list if there is none. ``remedy``
     applies to the problems that have no remedy of their own. It has a patch only if each of them has one."""
-    messages = list(problems)
-    coded = [message for message in messages if isinstance(message, Problem)]
-    code = ",".join(dict.fromkeys(problem.code for problem in coded if problem.code))
-    remedies = "; ".join(dict.fromkeys(problem.remedy or remedy for problem in coded))
-    effect = "; ".join(dict.fromkeys(problem.effect for problem in coded if problem.effect))
+    parts = [_as_problem(problem) for problem in problems]
+    if not parts:
+        return []
+
+    message = "; ".join(part.message for part in parts)
+    code = ",".join(dict.fromkeys(part.code for part in parts if part.code))
+    remedies = "; ".join(dict.fromkeys(part.remedy or remedy for part in parts))
+    effect = "; ".join(dict.fromkeys(part.effect for part in parts if part.effect))
 
     patch = None
-    if len(coded) == len(messages) and all(problem.patch for problem in coded):
+    patches = [part.patch for part in parts if part.patch]
+    if len(patches) == len(parts):
         with suppress(ValueError):  # the patches contradict each other
-            patch = reduce(_merged, (problem.patch for problem in coded), dict[str, Any]())
+            patch = reduce(_merged, patches)
 
-    combined = Problem(
-        "; ".join(messages), code, remedy=remedies or remedy, patch=patch, effect=effect
-    )
-    return [combined] if messages else []
+    return [Problem(message, code, remedy=remedies, patch=patch, effect=effect)]
 
 
 def evaluate_object(
     obj: Object,
-    find_problems: Callable[[Object], Iterable[str] | None],
+    find_problems: FindProblems,
     rule: str = "",
     build_fix: Callable[[Object, Problem], Fix | None] | None = None,
 ) -> list[Finding]:
     """Returns one failed result for each problem of the object, or one passed result.
 
-    If ``find_problems`` raises `NotEvaluated`, the object is skipped. Any other error makes the object inconclusive:
-    the linter has no schema for custom resources, so a field can be missing or have any type.
+    If ``find_problems`` raises `NotEvaluated`, the rest of the object is skipped. A failed request ends the check. Any
+    other error makes the object inconclusive: a field of a custom resource can be missing or have any type.
     """
     results = []
     try:
-        for message in find_problems(obj) or ():
-            problem = message if isinstance(message, Problem) else Problem(message)
+        for problem in map(_as_problem, find_problems(obj) or ()):
             finding = Finding.failed(
                 obj,
-                str(problem),
+                problem.message,
                 rule=rule,
                 remedy=problem.remedy,
                 field=problem.field,
                 code=problem.code,
-                title=problem.cause_title,
+                title=problem.title,
             )
             results.append(replace(finding, fix=fix_for(obj, problem, build_fix)))
     except NotEvaluated as reason:
         results.append(Finding.skipped(obj, str(reason)))
+    except Inconclusive as reason:
+        results.append(Finding.inconclusive(obj, str(reason)))
+    except RequestError:
+        raise
     except Exception as error:  # noqa: BLE001 - one malformed object must not hide the findings of the others
         # These two name a field or a type. Any other error may quote a value.
         detail = error if isinstance(error, KeyError | AttributeError) else redact_text(error)
@@ -197,7 +206,7 @@ class ResourceRule:
 
     api_version: str
     kind: str
-    problems: Callable[[Object], Iterable[str] | None]
+    problems: FindProblems
     rule: str = ""
 
     def evaluate(
@@ -220,13 +229,11 @@ def resource_check(
     rule: str = "",
     all_namespaces: bool = False,
     needs_status: bool = False,
-    on_manifests: Callable[[Object], Iterable[str] | None] | None = None,
+    on_manifests: FindProblems | None = None,
     fix: FixBuilder | None = None,
     causes: Sequence[Cause] = (),
     reads: Sequence[str] = (),
-) -> Callable[
-    [Callable[[Object], Iterable[str] | None]], Callable[[ConnectedCluster, Judge], None]
-]:
+) -> Callable[[FindProblems], Callable[[ConnectedCluster, Judge], None]]:
     """Turns a function that yields each `Problem` of a custom resource into a read-only check.
 
     On a cluster, the check evaluates the objects of the kind in the namespaces of ``--k8sha-namespace``, or in all if
@@ -261,7 +268,7 @@ def resource_check(
     )
 
     def decorate(
-        function: Callable[[Object], Iterable[str] | None],
+        function: FindProblems,
     ) -> Callable[[ConnectedCluster, Judge], None]:
         resource_rule = ResourceRule(api_version, kind, function, rule)
 

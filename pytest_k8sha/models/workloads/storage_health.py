@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.models.workloads.resource_checks import FixBuilder
+    from pytest_k8sha.models.workloads.resource_checks import FixBuilder, Problem
 
 
 @dataclass(frozen=True)
@@ -37,6 +37,6 @@ class StorageHealthRule:
     kind: str
     rule: str
     remedy: str
-    problems: Callable[[Object], Iterator[str]]
+    problems: Callable[[Object], Iterator[Problem | str]]
     skip_reason: Callable[[Object], str] = lambda _: ""
     fix: FixBuilder | None = None

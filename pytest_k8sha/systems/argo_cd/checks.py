@@ -14,8 +14,16 @@ from pytest_k8sha.checks.failover.federation_objects import (
 )
 from pytest_k8sha.core.durations import DAY
 from pytest_k8sha.experiments.federation.propagation import CHANGE_CONTROLS
-from pytest_k8sha.extension import Cause, Inconclusive, Problem, check, name_of, owner_of, value_at
-from pytest_k8sha.lint.live.verdicts import Skipped
+from pytest_k8sha.extension import (
+    Cause,
+    Inconclusive,
+    NotEvaluated,
+    Problem,
+    check,
+    name_of,
+    owner_of,
+    value_at,
+)
 from pytest_k8sha.systems.argo_cd.lint_rules import GROUP, RULES, overrides_template
 
 if TYPE_CHECKING:
@@ -104,7 +112,7 @@ def _applications(
 def _settings(application_set: Object, scope: Scope) -> Iterator[Finding]:
     yield from RULES[GROUP, "ApplicationSet"](application_set, scope)
     if overrides_template(application_set["spec"]):
-        raise Skipped(
+        raise NotEvaluated(
             "its template was not checked, because templatePatch or a generator overrides it"
         )
 

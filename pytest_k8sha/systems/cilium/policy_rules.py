@@ -177,7 +177,7 @@ def policy_mistakes(policy: Object, scope: Scope) -> Iterator[Finding]:
     mistakes = [*rejections(policy), *_proxy_mistakes(policy, scope)]
     valid = condition(policy, "Valid")
     # The operator's report would only repeat an error that was found here.
-    has_error = any(each.rule is INVALID_POLICY and not each.severity for each in mistakes)
+    has_error = any(each.rule == INVALID_POLICY.id and not each.severity for each in mistakes)
     if valid.get("status") == "False" and not has_error:
         message = f"the operator reports that it is invalid: {redact_text(valid.get('message', 'see its status'))}"
         remedy = "correct what the message names"

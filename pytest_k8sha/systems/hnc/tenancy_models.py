@@ -59,7 +59,10 @@ class HncModel(OperatedModel):
             name = name_of(anchor)
             parent = anchor["metadata"].get("namespace") or root
             anchors.create(anchor, parent)
-            self.wait(tenant, lambda n=name, p=parent: "".join(anchor_problems(anchors.get(n, p))))  # type: ignore[misc]
+            self.wait(
+                tenant,
+                lambda n=name, p=parent: "".join(map(str, anchor_problems(anchors.get(n, p)))),  # type: ignore[misc]
+            )
             cluster.claim_namespace(name)
 
         for namespace in namespaces[1:]:

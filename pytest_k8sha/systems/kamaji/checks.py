@@ -118,7 +118,8 @@ def check_availability(judge: Judge, cluster: ConnectedCluster) -> None:
     Ready replicas are read from the control plane's Deployment, or from its own status if there is
     no Deployment. A control plane that is scaled to zero is skipped.
     """
-    judge_objects(judge, cluster, lint_rules.AVAILABILITY, {lint_rules.CONTROL_PLANE: [_status]})
+    # The status comes first, because it skips the other rules for a control plane without replicas.
+    judge_objects(judge, cluster, {lint_rules.CONTROL_PLANE: [_status]}, lint_rules.AVAILABILITY)
 
 
 CHECKS = [check_isolation, check_availability]

@@ -12,8 +12,16 @@ from pytest_k8sha.checks.failover.federation_objects import (
 )
 from pytest_k8sha.core.kubernetes.taints import tolerates_forever
 from pytest_k8sha.experiments.federation.propagation import CHANGE_CONTROLS
-from pytest_k8sha.extension import Cause, Inconclusive, Problem, check, name_of, selects, value_at
-from pytest_k8sha.lint.live.verdicts import Skipped
+from pytest_k8sha.extension import (
+    Cause,
+    Inconclusive,
+    NotEvaluated,
+    Problem,
+    check,
+    name_of,
+    selects,
+    value_at,
+)
 from pytest_k8sha.models.workloads.results import require
 from pytest_k8sha.systems.karmada.failover import REMEDY
 from pytest_k8sha.systems.karmada.lint_rules import (
@@ -59,7 +67,7 @@ def _binding_problems(binding: Object, _: Scope) -> Iterator[Problem]:
         reason = f"it is applied, but Karmada does not know its health in {', '.join(unknown)}"
         if value_at(spec, "resource.kind") in _HAVE_HEALTH:
             raise Inconclusive(reason)
-        raise Skipped(reason)
+        raise NotEvaluated(reason)
 
 
 def _dispatch_problems(binding: Object, states: list[Object]) -> Iterator[Problem]:

@@ -118,7 +118,7 @@ def _has_room(disk: Object, status: Object, volume: Object) -> bool:
     return bool(0 < int(spec.get("size") or 0) <= room)
 
 
-def _volume_problems(volume: Object) -> Iterator[str]:
+def _volume_problems(volume: Object) -> Iterator[Problem]:
     spec = volume["spec"]
     status = volume.get("status") or {}
     layout = spec.get("dataLayout") or {}

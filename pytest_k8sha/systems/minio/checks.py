@@ -14,7 +14,7 @@ MIN_SERVERS = 4
 """Servers per pool. With four, an erasure set still accepts writes after losing one."""
 
 
-def _pool_problems(tenant: Object) -> Iterator[str]:
+def _pool_problems(tenant: Object) -> Iterator[Problem]:
     pools = tenant["spec"].get("pools") or []
     if not pools:
         yield Problem("spec.pools is empty", "no-pool")
@@ -26,7 +26,7 @@ def _pool_problems(tenant: Object) -> Iterator[str]:
             yield Problem(message, f"few-servers:{pool.get('name', '')}")
 
 
-def _tenant_problems(tenant: Object) -> Iterator[str]:
+def _tenant_problems(tenant: Object) -> Iterator[Problem]:
     yield from _pool_problems(tenant)
 
     status = tenant.get("status") or {}

@@ -6,8 +6,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.text import listed
-from pytest_k8sha.extension import Problem, condition, value_at
-from pytest_k8sha.lint.live.verdicts import Skipped
+from pytest_k8sha.extension import NotEvaluated, Problem, condition, value_at
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Object
@@ -18,7 +17,7 @@ _DESIRED = ("replicas", "desirednumberscheduled")
 
 
 def without_ready_pods(work: Object) -> Iterator[Problem]:
-    """Yields a problem for each workload that reports no ready pod. Raises `Skipped` if some report nothing."""
+    """Yields a problem for each workload that reports no ready pod. Raises `NotEvaluated` if some report nothing."""
     reports = {
         _name(report.get("resourceMeta") or {}): report
         for report in value_at(work, "status.resourceStatus.manifests") or []
@@ -39,7 +38,7 @@ def without_ready_pods(work: Object) -> Iterator[Problem]:
             unknown.append(name)
 
     if unknown:
-        raise Skipped(
+        raise NotEvaluated(
             f"it is applied, but reports no ready pods of {listed(unknown)}; in spec.manifestConfigs, add "
             "feedbackRules of the type JSONPaths with the name readyReplicas and the path .status.readyReplicas "
             "(.status.numberReady for a DaemonSet)"

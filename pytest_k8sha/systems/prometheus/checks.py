@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from functools import cache
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.conditions import conditions_of, is_condition_outdated
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.extension import Cause, Problem, Scope, check, condition, resource_check
 from pytest_k8sha.lint.engine.finding import severity_of
+from pytest_k8sha.lint.for_systems.network_addons import ClusterScope
 from pytest_k8sha.models.workloads.results import require
 from pytest_k8sha.systems.prometheus import GROUP
 from pytest_k8sha.systems.prometheus.mistakes import NOT_ANALYZED, UNUSED
@@ -21,35 +21,10 @@ CONTROLS = ["SOC2:CC7.2", "ISO-27001:A.8.16", "NIST-800-53r5:SI-4", "DORA:10"]
 
 _NO_VOLUME = "{object} {has|have} no persistent volume: each pod loses its data when it is replaced"
 _STATEFUL_SET_PREFIXES = {"Prometheus": "prometheus", "ThanosRuler": "thanos-ruler"}
-_RESOURCES = {
-    "PodMonitor": ("v1", "podmonitors"),
-    "Prometheus": ("v1", "prometheuses"),
-    "PrometheusAgent": ("v1alpha1", "prometheusagents"),
-    "PrometheusRule": ("v1", "prometheusrules"),
-    "ServiceMonitor": ("v1", "servicemonitors"),
-    "ThanosRuler": ("v1", "thanosrulers"),
-}
-
-
-def _scope(cluster: ConnectedCluster) -> Scope:
-    """Returns the cluster's objects in the form that the lint rules read.
-
-    Lists each kind when a rule first needs it.
-    """
-
-    @cache
-    def objects(group: str, kind: str) -> list[Object]:
-        if group == GROUP:
-            version, resource = _RESOURCES[kind]
-            is_served = not cluster.capabilities.missing([f"kind:{resource}.{GROUP}"])
-            if not is_served:
-                return []
-            return cluster.resource(f"{GROUP}/{version}", kind).list()
-        if not group and kind in {"Namespace", "Service", "Pod"}:
-            return cluster.resource("v1", kind).list()
-        return []
-
-    return Scope(objects)
+_SELECTED_KINDS = ("PrometheusRule", "ServiceMonitor", "PodMonitor")
+_SERVER_KINDS = ("Prometheus", "PrometheusAgent", "ThanosRuler")
+_KINDS = (*_SELECTED_KINDS, *_SERVER_KINDS, "Namespace", "Service", "Pod")
+"""The kinds that the lint rules may list on a cluster."""
 
 
 def _in_namespaces(scope: Scope, namespaces: list[str], *kinds: str) -> list[Object]:
@@ -69,7 +44,7 @@ def _problems(mistakes: Iterable[Finding], field: str = "") -> list[Problem]:
     """Returns the errors, and the warnings that are certain when all objects of the cluster are known."""
     problems = []
     for mistake in mistakes:
-        certain_severity = "warning" if mistake.rule is UNUSED else "error"
+        certain_severity = "warning" if mistake.rule == UNUSED.id else "error"
         if severity_of(mistake) == certain_severity or mistake.code == "histogram-without-le":
             problems.append(Problem(mistake.seen, mistake.code, field, remedy=mistake.remedy))
     return problems
@@ -108,12 +83,12 @@ def check_rules(cluster: ConnectedCluster, namespaces: list[str], judge: Judge) 
     """
     from pytest_k8sha.systems.prometheus import operator_rules  # loads the PromQL parser
 
-    scope = _scope(cluster)
+    scope = ClusterScope(cluster, _KINDS)
     for obj in _in_namespaces(scope, namespaces, "PrometheusRule"):
         mistakes = list(operator_rules.rule_mistakes(obj, scope))
         _report(judge, obj, _problems(mistakes, "spec.groups"), "no rule has an error")
         for mistake in mistakes:
-            if mistake.rule is NOT_ANALYZED:
+            if mistake.rule == NOT_ANALYZED.id:
                 judge.skipped(obj, mistake.seen)
 
 
@@ -141,8 +116,8 @@ def check_loaded(cluster: ConnectedCluster, namespaces: list[str], judge: Judge)
     """
     from pytest_k8sha.systems.prometheus import operator_rules
 
-    scope = _scope(cluster)
-    for obj in _in_namespaces(scope, namespaces, *operator_rules.SELECTED_BY):
+    scope = ClusterScope(cluster, _KINDS)
+    for obj in _in_namespaces(scope, namespaces, *_SELECTED_KINDS):
         if not operator_rules.servers_for(obj, scope):
             judge.skipped(obj, "the cluster has no Prometheus object; another program may read it")
             continue
@@ -227,7 +202,7 @@ def check_servers(cluster: ConnectedCluster, namespaces: list[str], judge: Judge
     """
     from pytest_k8sha.systems.prometheus import operator_rules
 
-    scope = _scope(cluster)
+    scope = ClusterScope(cluster, _KINDS)
     for server in _in_namespaces(scope, namespaces, "Prometheus", "ThanosRuler"):
         if (server.get("spec") or {}).get("replicas") == 0:
             judge.skipped(server, "it is scaled to zero")

@@ -130,7 +130,7 @@ def _judge_pools(
             report_problems(judge, owner, problems, summary)
 
 
-def _cluster_problems(cluster: Object) -> Iterator[str]:
+def _cluster_problems(cluster: Object) -> Iterator[Problem]:
     """Yields the problems of a CephCluster: too few daemons, daemons that may share a node, and its health."""
     spec = cluster["spec"]
     yield from daemon_problems(spec)

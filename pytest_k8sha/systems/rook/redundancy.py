@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.extension import Object
 
 
-def spec_problems(obj: Object) -> Iterator[str]:
+def spec_problems(obj: Object) -> Iterator[Problem]:
     """Yields the problems that the manifest of a cluster, a pool, a file system or an object store shows."""
     if obj["kind"] == "CephBlockPool":
         yield from block_pool_problems(obj)
@@ -23,7 +23,7 @@ def spec_problems(obj: Object) -> Iterator[str]:
         yield from daemon_problems(obj["spec"])
 
 
-def daemon_problems(spec: Object) -> Iterator[str]:
+def daemon_problems(spec: Object) -> Iterator[Problem]:
     for name, (minimum, default) in DAEMONS.items():
         count = int((spec.get(name) or {}).get("count") or default)
         if count < minimum:
@@ -43,12 +43,12 @@ def skip_external(cluster: Object) -> str:
     return "it is an external cluster (spec.external), so the resource does not list its daemons"
 
 
-def block_pool_problems(pool: Object) -> Iterator[str]:
+def block_pool_problems(pool: Object) -> Iterator[Problem]:
     yield from _redundancy_problems(pool["spec"], "")
     yield from _phase_problems(pool)
 
 
-def _redundancy_problems(pool: Object, name: str) -> Iterator[str]:
+def _redundancy_problems(pool: Object, name: str) -> Iterator[Problem]:
     """Yields the problems of a pool's spec. ``name`` is its field in a file system or an object store."""
     where, suffix = (f" in {name}", f":{name}") if name else ("", "")
     replicated = pool.get("replicated") or {}
@@ -74,7 +74,7 @@ def _redundancy_problems(pool: Object, name: str) -> Iterator[str]:
         yield Problem(message, f"single-failure-domain{suffix}", remedy=remedy)
 
 
-def _phase_problems(obj: Object) -> Iterator[str]:
+def _phase_problems(obj: Object) -> Iterator[Problem]:
     if (obj.get("status") or {}).get("phase") == "Failure":
         yield Problem(
             "its phase is Failure",
@@ -96,7 +96,7 @@ def own_pools(store: Object) -> dict[str, Object]:
     }
 
 
-def store_problems(store: Object) -> Iterator[str]:
+def store_problems(store: Object) -> Iterator[Problem]:
     for name, pool in own_pools(store).items():
         yield from _redundancy_problems(pool, name)
     yield from _phase_problems(store)

@@ -97,7 +97,7 @@ def server_refusal(plane: ControlPlane, namespace: str, obj: Object) -> str:
 
 def linter_refusal(obj: Object) -> str:
     findings = lint(files.Texts([files.Text("object.json", json.dumps(obj))])).findings
-    refusals = [f for f in findings if f.rule in {"LNT-002", "LNT-003", "LNT-004", "LNT-080"}]
+    refusals = [f for f in findings if f.rule.id in {"LNT-002", "LNT-003", "LNT-004", "LNT-080"}]
     return next(
         (str(f) for f in refusals if not f.code.startswith("defaults-exceed-ratio")), ACCEPTED
     )
@@ -195,7 +195,7 @@ def test_the_linter_rejects_the_pods_that_their_namespace_rejects(
             pods.append(pod_of(owner))
             ours.append(
                 any(
-                    finding.rule == "LNT-111" and finding.severity == "error"
+                    finding.rule.id == "LNT-111" and finding.severity == "error"
                     for finding in findings
                 )
             )

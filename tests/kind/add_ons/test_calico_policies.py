@@ -149,7 +149,7 @@ def is_invalid(testbed: policy_packets.Testbed, text: str) -> bool:
     policies = [obj for obj in objects if obj["apiVersion"] == calico_policies.CALICO]
     policies = [obj for obj in policies if obj["kind"] in policy_rules.KINDS]
     return any(
-        mistake.rule == INVALID_POLICY
+        mistake.rule == INVALID_POLICY.id
         for obj in policies
         for mistake in policy_rules.policy_mistakes(obj, scope)
     )

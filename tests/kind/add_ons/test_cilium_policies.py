@@ -110,7 +110,7 @@ def test_the_linter_rejects_what_the_operator_rejects(testbed: policy_packets.Te
                 lambda: condition(resource.get("case", testbed.namespaces[1]), "Valid"), timeout=60
             )
         rules = {mistake.rule for mistake in policy_rules.policy_mistakes(policy, scope)}
-        verdicts[text] = valid["status"] == "False", INVALID_POLICY in rules
+        verdicts[text] = valid["status"] == "False", INVALID_POLICY.id in rules
     assert verdicts == dict.fromkeys((*UNUSUAL, *NOT_EVALUATED), (False, False)) | dict.fromkeys(
         INVALID, (True, True)
     )

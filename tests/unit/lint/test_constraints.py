@@ -31,7 +31,7 @@ def findings(*objects: Any) -> list[Any]:
 
 def edited(kind: str, path: edits.Path, value: Any) -> list[str]:
     obj = edits.applied((next(obj for obj in VALID if obj["kind"] == kind), path, value))
-    return [f"{f.rule.id} {f.code}" for f in findings(obj) if f.rule in {"LNT-002", "LNT-110"}]
+    return [f"{f.rule.id} {f.code}" for f in findings(obj) if f.rule.id in {"LNT-002", "LNT-110"}]
 
 
 @pytest.mark.parametrize(
@@ -107,7 +107,7 @@ def test_containers_of_pods_and_jobs_are_checked_at_their_own_fields() -> None:
         {"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": service},
         {"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": job},
     )
-    assert [(f.rule.id, f.line, f.field) for f in found if f.rule != "AVL-WRK-004"] == [
+    assert [(f.rule.id, f.line, f.field) for f in found if f.rule.id != "AVL-WRK-004"] == [
         ("AVL-PRB-001", 1, "spec.containers[name=a].readinessProbe"),
         ("AVL-WRK-005", 1, "spec.containers[name=a].image"),
         ("AVL-WRK-005", 3, "spec.containers[name=a].image"),

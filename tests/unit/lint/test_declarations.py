@@ -99,7 +99,7 @@ def test_functions_report_only_the_rules_that_they_declare():
                 reported |= ids
                 undeclared |= {
                     (declaration.function, rule)
-                    for rule in ids - {*declaration.rules}
+                    for rule in ids - {rule.id for rule in declaration.rules}
                     if "LNT" in rule
                 }
     assert len(reported) > 10

@@ -15,7 +15,7 @@ from pytest_k8sha.core.errors import ApiError, UsageError
 from pytest_k8sha.core.model import Impact, Verdict
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.extension import Judge, NotEvaluated, Object, Problem, resource_check
-from pytest_k8sha.lint.sources.skipped import RELEASES
+from pytest_k8sha.lint.sources.skipped import is_release
 from pytest_k8sha.models.workloads.resource_checks import ResourceRule, combine, resource_rule_of
 
 
@@ -156,8 +156,11 @@ def test_declaring_a_check_imports_no_kubernetes_client() -> None:
 
 
 def test_release_kinds_come_from_the_systems() -> None:
-    assert dict(RELEASES)["argoproj.io"] == ("Application", "ApplicationSet")
-    assert ("apps" in RELEASES, "example.com" in RELEASES) == (False, False)
+    assert is_release("argoproj.io", "Application")
+    assert is_release("argoproj.io", "ApplicationSet")
+    assert not is_release("argoproj.io", "Rollout")
+    assert not is_release("apps", "Application")
+    assert not is_release("example.com", "Application")
 
 
 WIDGET: Object = {
