@@ -6,6 +6,7 @@ import copy
 import random
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.cli.options import FAIL_ON
 from pytest_k8sha.results import threshold
 from pytest_k8sha.results.merge import merge
 from pytest_k8sha.results.ownership import teams
@@ -65,7 +66,7 @@ def outline(record: RecordFile) -> list[Any]:
 def decisions(record: RecordFile, team: str = "") -> tuple[Any, ...]:
     """Returns what fails the run at each level of ``--fail-on``, and each verdict; optionally for one team."""
     model = teams.select(merge([record]), [team] if team else [])
-    reasons = {level: threshold.reasons(model, level) for level in threshold.LEVELS}
+    reasons = {level: threshold.reasons(model, level) for level in FAIL_ON}
     return reasons, [(result.name, result.cluster, result.verdict) for result in model.results]
 
 

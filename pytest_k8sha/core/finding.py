@@ -9,7 +9,7 @@ from typing import Any, Self, TypedDict, Unpack
 
 from pytest_k8sha.core.assertions.truth import Conclusion, is_true
 from pytest_k8sha.core.fix import Fix  # noqa: TC001 - `results.fields` reads the annotation
-from pytest_k8sha.core.model import ObjectRef, Verdict
+from pytest_k8sha.core.model import ObjectRef, Purpose, Verdict
 
 NOT_APPLICABLE = "not-applicable"
 """The code of a subject that was read, and is exempt from the rule."""
@@ -143,6 +143,12 @@ class Finding(Conclusion):
     caused_by: RootCause | None = dataclasses.field(default=None, compare=False)
     severity: str | None = None
     """For the finding of a lint rule, a severity that replaces that of the rule."""
+    purpose: Purpose | None = dataclasses.field(default=None, compare=False)
+    """Set when it is recorded, if its object is the cluster DNS, an entry point or a database."""
+    since: str = ""
+    """Set by reports: when an earlier run first reported it. Empty if it is new, or if the run was not compared."""
+    accepted: str = ""
+    """Set by reports: until when, by whom and why an exception accepts it. Never read from a record."""
 
     @staticmethod
     def passed(subject: Any, seen: str = "", **details: Unpack[Details]) -> Finding:
@@ -219,6 +225,8 @@ class Finding(Conclusion):
             "no_fix_reason": self.no_fix_reason,
             "title": self.title,
             "caused_by": self.caused_by and self.caused_by.as_dict(),
+            "since": self.since,
+            "accepted": self.accepted,
         }
         for key, value in optional.items():
             if value:

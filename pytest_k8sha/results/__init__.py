@@ -9,15 +9,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
-
-from pytest_k8sha.results.labels import badge
+from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.exceptions import Exceptions
     from pytest_k8sha.results.model import ReportModel
-
-__all__ = ["as_json", "badge", "load", "make"]
 
 
 def load(records: Iterable[Path]) -> ReportModel:
@@ -57,12 +53,3 @@ def make(
     with unchanged(now):
         page = render_parts(now, compare(now, before) if before else None, exceptions)
         return write(page, out, name)
-
-
-def as_json(
-    model: ReportModel, earlier: ReportModel | None = None, exceptions: Exceptions | None = None
-) -> dict[str, Any]:
-    """Returns the model as JSON data. See `pytest_k8sha.results.formats.json_export`."""
-    from pytest_k8sha.results.formats.json_export import as_json as data
-
-    return data(model, earlier, exceptions)

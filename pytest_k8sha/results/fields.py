@@ -64,9 +64,29 @@ class Else:
 
 def read[T](cls: type[T], data: Any) -> T:
     """Builds a dataclass from JSON data, and ignores unknown keys. Raises one of `INVALID`."""
+    return _build(cls, _fields(cast("Any", cls)), data)
+
+
+def lenient(cls: Any, **annotations: Any) -> Reader:
+    """Returns a reader for a dataclass whose annotations do not say how it is read.
+
+    A string is read as `Words`, and an invalid value becomes the field's default. ``annotations`` replace the class's.
+    """
+    hints = get_type_hints(cls) | annotations
+    readers = []
+    for field in fields(cls):
+        convert = reader(Words if hints[field.name] is str else hints[field.name])
+        is_required = field.default is MISSING
+        if not is_required:
+            convert = _either(convert, Else(field.default))
+        readers.append((field.name, convert, is_required))
+    return partial(_build, cls, readers)
+
+
+def _build[T](cls: type[T], readers: list[tuple[str, Reader, bool]], data: Any) -> T:
     _instance(dict, data)
     values = {}
-    for name, convert, is_required in _fields(cast("Any", cls)):
+    for name, convert, is_required in readers:
         # The reader of a required field gets None for a missing key, and may supply a default.
         if is_required or name in data:
             values[name] = convert(data.get(name))

@@ -13,12 +13,12 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from hashlib import sha256
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import text_subjects
 from pytest_k8sha.core.access import connections
 from pytest_k8sha.core.access.claims import Claim, stored_claims
-from pytest_k8sha.core.finding import Location, RootCause
+from pytest_k8sha.core.finding import Finding, Location, RootCause
 from pytest_k8sha.core.fix import Fix  # noqa: TC001 - pydantic reads the annotation
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef, Verdict
@@ -26,10 +26,12 @@ from pytest_k8sha.core.upgrade import finding_objects, finding_texts
 from pytest_k8sha.core.verdicts.judge import CONTROL
 from pytest_k8sha.results import copies, searches
 from pytest_k8sha.results.merge import recorded_result
-from pytest_k8sha.results.model import Finding, ReportModel, Result
 from pytest_k8sha.results.ownership.owners import namespace_of
 from pytest_k8sha.results.tracking import narrowing
 from pytest_k8sha.results.tracking.unread import Unread
+
+if TYPE_CHECKING:
+    from pytest_k8sha.results.model import ReportModel, Result
 
 VARIES = "…"
 """The placeholder for text that varies between runs."""
@@ -115,6 +117,11 @@ class Offender:
         return next(
             (ref for ref in (*self.related, self.object) if ref and ref.kind in kinds), None
         )
+
+    @property
+    def statement(self) -> str:
+        """Its subject and its observation, as reports quote them."""
+        return ": ".join(filter(None, [self.subject, self.seen]))
 
     @property
     def call(self) -> str:

@@ -18,21 +18,22 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 from pytest_k8sha.core.catalogue.declaration import Cause  # noqa: TC001 - `fields.read` evaluates the annotation
 from pytest_k8sha.core.errors import LOG
-from pytest_k8sha.core.finding import Finding as RuleFinding
-from pytest_k8sha.core.finding import Location, RootCause
+from pytest_k8sha.core.finding import Finding, Location
 from pytest_k8sha.core.fix import Fix  # noqa: TC001 - `fields.read` evaluates the annotation
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.core.model import ObjectRef, Purpose, Severity, Verdict
-from pytest_k8sha.core.reason_code import ReasonCode  # noqa: TC001
+from pytest_k8sha.core.model import ObjectRef, Severity, Verdict
+from pytest_k8sha.core.reason_code import ReasonCode
 from pytest_k8sha.core.text import plural
 from pytest_k8sha.results.fields import (
     Counts,
     Else,
+    Reader,
     RecordedVerdict,
     Size,
     Texts,
     Words,
     deduplicated,
+    lenient,
     read,
 )
 from pytest_k8sha.results.ownership.selection import Selection
@@ -65,52 +66,18 @@ _Severity = Annotated[
 ]
 
 
-@dataclass(frozen=True, slots=True)
-class Finding(RuleFinding):
-    """A finding as stored in a record."""
-
-    subject: Words
-    verdict: RecordedVerdict
-    seen: Words
-    rule: Words = ""
-    remedy: Words = ""
-    name: Words = ""
-    cause: Words = ""
-    code: Words = field(default="", kw_only=True)
-    namespace: Words = field(default="", kw_only=True)
-    team: Words = field(default="", kw_only=True)
-    fix: Annotated[Fix | None, Else(None)] = field(default=None, kw_only=True, compare=False)
-    targets: Texts = field(default=(), kw_only=True)
-    object: Annotated[_ObjectRef | None, Else(None)] = field(
-        default=None, kw_only=True, compare=False
+def _finding_reader() -> Reader:
+    """Returns the reader of a stored finding. A record cannot claim that an exception accepts it."""
+    read_finding = lenient(
+        Finding,
+        verdict=RecordedVerdict,
+        targets=Texts,
+        object=_ObjectRef | None,
+        related=tuple[_ObjectRef, ...],
+        location=Annotated[Location, deduplicated(Location)],
+        accepted=Annotated[str, lambda _: ""],
     )
-    related: Annotated[tuple[_ObjectRef, ...], Else(())] = field(
-        default=(), kw_only=True, compare=False
-    )
-    location: Annotated[Location, deduplicated(Location), Else(Location())] = field(
-        default=Location(), kw_only=True, compare=False
-    )
-    symptom_of: Words = field(default="", kw_only=True, compare=False)
-    suggestion: Annotated[bool, Else(False)] = field(default=False, kw_only=True, compare=False)  # noqa: FBT003
-    variant: Words = field(default="", kw_only=True, compare=False)
-    replay: Words = field(default="", kw_only=True, compare=False)
-    no_fix_reason: Words = field(default="", kw_only=True, compare=False)
-    title: Words = field(default="", kw_only=True, compare=False)
-    caused_by: Annotated[RootCause | None, Else(None)] = field(
-        default=None, kw_only=True, compare=False
-    )
-    purpose: Annotated[Purpose | None, Else(None)] = field(
-        default=None, kw_only=True, compare=False
-    )
-    since: Words = ""
-    """When an earlier run first reported it. Empty if it is new, or if the run was not compared."""
-
-    accepted: Annotated[str, lambda _: ""] = ""
-    """How an exception accepts it: until when, by whom and why. Never read from a record."""
-
-    def as_dict(self) -> dict[str, Any]:
-        further = {"since": self.since, "accepted": self.accepted}
-        return RuleFinding.as_dict(self) | {key: text for key, text in further.items() if text}
+    return deduplicated(Annotated[Finding, read_finding])
 
 
 @dataclass(frozen=True)
@@ -195,9 +162,7 @@ class Result:
     duration: Size
     started: Words
     run: str
-    findings: Annotated[
-        tuple[Annotated[Finding, deduplicated(Finding), Else()], ...], Else(())
-    ] = ()
+    findings: Annotated[tuple[Annotated[Finding, _finding_reader(), Else()], ...], Else(())] = ()
     subjects: Counts = field(default_factory=dict)
     measures: Annotated[tuple[Measure, ...], _measures, Else(())] = ()
     diagnostics: Annotated[dict[str, _Diagnostic], Else({})] = field(default_factory=dict)
@@ -247,6 +212,13 @@ class Result:
     def with_verdict(self, verdict: Verdict) -> list[Finding]:
         """Returns the findings of one verdict."""
         return [finding for finding in self.findings if finding.verdict is verdict]
+
+    @property
+    def ran_to_end(self) -> bool:
+        """Whether a check that did not pass examined all of its subjects, even if it could not decide about some."""
+        if self.verdict is Verdict.FAILED:
+            return not self.unfinished
+        return self.unfinished == "" and self.reason_code is ReasonCode.FINDINGS
 
     @property
     def failed_subjects(self) -> int:

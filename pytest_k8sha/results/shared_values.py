@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import wraps
-from typing import TYPE_CHECKING, Any, Protocol, cast
+from typing import TYPE_CHECKING, Any, cast
 
 from pytest_k8sha.core.runtime import garbage_collection
 
@@ -18,10 +18,6 @@ if TYPE_CHECKING:
 
 _values: dict[int, dict[object, Any]] = {}
 """The results of the `shared` functions, by the ``id`` of the model."""
-
-
-class FunctionOfModel[T](Protocol):
-    def __call__(self, model: ReportModel) -> T: ...
 
 
 @contextmanager
@@ -40,7 +36,7 @@ def unchanged(model: ReportModel) -> Iterator[None]:
         _values.pop(id(model), None)
 
 
-def shared[T](function: Callable[[ReportModel], T]) -> FunctionOfModel[T]:
+def shared[T](function: Callable[[ReportModel], T]) -> Callable[[ReportModel], T]:
     """Decorates a function of a model. Its callers must not modify its result."""
 
     @wraps(function)

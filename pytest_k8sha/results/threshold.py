@@ -6,7 +6,6 @@ from collections import Counter
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import Severity, Verdict
-from pytest_k8sha.core.reason_code import ReasonCode
 from pytest_k8sha.core.text import plural
 from pytest_k8sha.results.model import ReportModel, Result, severity_rank
 from pytest_k8sha.results.not_checked.open_results import has_failed_control
@@ -17,11 +16,6 @@ from pytest_k8sha.results.tracking.unread import Unread
 if TYPE_CHECKING:
     from pytest_k8sha.results.exceptions import Exceptions
 
-LEVELS = ("new", "problems", "critical", "high", "any")
-"""``any`` is every failed or inconclusive result. ``critical`` and ``high`` are those of at least that severity, and
-those of tests without one. ``new`` is what the earlier record does not have. ``problems`` leaves out suggestions, and
-the inconclusive subjects of a check that ran to its end."""
-
 
 def reasons(
     model: ReportModel,
@@ -30,6 +24,10 @@ def reasons(
     exceptions: Exceptions | None = None,
 ) -> list[str]:
     """Returns the reasons why a run fails, or an empty list. Accepted findings never count.
+
+    The level ``any`` is every failed or inconclusive result. ``critical`` and ``high`` are those of at least that
+    severity, and those of tests without one. ``new`` is what the earlier record does not have. ``problems`` leaves out
+    suggestions, and the inconclusive subjects of a check that ran to its end.
 
     An incomplete run, or one that proves nothing, fails at every level.
     """
@@ -89,12 +87,11 @@ def _incomplete(model: ReportModel) -> list[Result]:
     that it needs timed out, or the record omits findings."""
     incomplete = []
     for result in model.with_verdict(Verdict.FAILED):
-        if result.unfinished or result.partly_kept or _lacks_evidence(result):
+        if not result.ran_to_end or result.partly_kept or _lacks_evidence(result):
             incomplete.append(result)
 
     for result in model.with_verdict(Verdict.INCONCLUSIVE):
-        ran_to_end = result.unfinished == "" and result.reason_code is ReasonCode.FINDINGS
-        if not ran_to_end or _lacks_evidence(result):
+        if not result.ran_to_end or _lacks_evidence(result):
             incomplete.append(result)
     return incomplete
 

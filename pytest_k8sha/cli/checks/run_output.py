@@ -91,7 +91,7 @@ class _Output:
 
 
 def _print_json(outcome: RunOutcome, code: int) -> None:
-    from pytest_k8sha.results import as_json
+    from pytest_k8sha.results.formats.json_export import as_json
 
     report = as_json(outcome.model, outcome.before, outcome.exceptions)
     paths = {"record": str(outcome.record), "page": str(outcome.page)}

@@ -99,10 +99,10 @@ def report(
     """
     from pytest_k8sha.cli.results import damaged_records
     from pytest_k8sha.drills import report as drill
-    from pytest_k8sha.results import as_json as data
     from pytest_k8sha.results import load, make, shared_values
     from pytest_k8sha.results.exceptions import apply
     from pytest_k8sha.results.formats import exports, pdf
+    from pytest_k8sha.results.formats.json_export import as_json as data
     from pytest_k8sha.results.html import run_page
     from pytest_k8sha.results.ownership import teams
     from pytest_k8sha.results.terminal import screen

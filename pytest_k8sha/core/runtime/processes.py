@@ -27,9 +27,7 @@ _LINUX = sys.platform.startswith("linux")
 
 def usable_cores() -> int:
     """Returns the number of cores that this process may use. A container may have fewer than its machine."""
-    if hasattr(os, "sched_getaffinity"):  # macOS has no affinity
-        return len(os.sched_getaffinity(0))
-    return os.cpu_count() or 1
+    return os.process_cpu_count() or 1
 
 
 def raise_priority() -> None:
@@ -440,7 +438,6 @@ def interactive(
     argv: Sequence[str | Path],
     *,
     env: Mapping[str, str] | None = None,
-    cwd: Path | None = None,
     stdout_to_stderr: bool = False,
     pass_fds: Sequence[int] = (),
     meanwhile: Callable[[], None] = lambda: None,
@@ -462,7 +459,6 @@ def interactive(
         popen = subprocess.Popen(
             [str(argument) for argument in argv],
             env=env,
-            cwd=cwd,
             stdout=stdout,
             pass_fds=tuple(pass_fds),
         )

@@ -138,8 +138,10 @@ class Record:
         self.redactor = redactor if redactor is not None else Redactor()
         self._run = run
         self._lock = threading.Lock()
-        self._seq = 0
-        self._head = GENESIS
+        self.length = 0
+        """The number of lines."""
+        self.head = GENESIS
+        """The hash of the last line, 64 zeros when there is none."""
         try:
             path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
             self._fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o600)
@@ -158,18 +160,8 @@ class Record:
             except BaseException:
                 os.close(self._fd)
                 raise
-            self._seq = before.length
-            self._head = before.head
-
-    @property
-    def head(self) -> str:
-        """The hash of the last line, 64 zeros when there is none."""
-        return self._head
-
-    @property
-    def length(self) -> int:
-        """The number of lines."""
-        return self._seq
+            self.length = before.length
+            self.head = before.head
 
     def append(self, kind: str, data: Mapping[str, Any] | None = None) -> Line:
         """Writes one line and returns it as written. Raises `EnvironmentFailure` when the write fails."""
@@ -192,13 +184,13 @@ class Record:
             if self._fd < 0:
                 raise EnvironmentFailure("the record is closed", value=str(self.path))
 
-            line, text = new_line(self._seq, self._head, kind, clean)
+            line, text = new_line(self.length, self.head, kind, clean)
             self._write(text)
             if kind in {"run.start", "run.end"}:
                 os.fsync(self._fd)
 
-            self._seq = self._seq + 1
-            self._head = line["hash"]
+            self.length += 1
+            self.head = line["hash"]
         return line
 
     def close(self) -> None:

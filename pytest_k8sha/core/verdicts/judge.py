@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING, Any, Unpack
+from typing import Any, Unpack
 
 from pytest_k8sha.core.assertions.truth import is_true
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
-from pytest_k8sha.core.finding import Details, Finding, ref_of
+from pytest_k8sha.core.finding import Details, Finding, Subject, ref_of
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.core.text import listed, noun_for
 from pytest_k8sha.core.verdicts.gaps import ReadGaps
-from pytest_k8sha.core.verdicts.listed_subjects import ListedSubjects
+from pytest_k8sha.core.verdicts.listed_subjects import omission
 
 LISTED = 2
 """The maximum number of skip reasons, and of subjects for each, that the reason of a verdict lists."""
@@ -64,7 +64,7 @@ class Judge:
     """The namespace of the violations that name none."""
     gaps: ReadGaps = field(default_factory=ReadGaps, repr=False)
     """The kinds that the check needed and could not list."""
-    _listed: ListedSubjects = field(default_factory=ListedSubjects, repr=False)
+    _listed: list[Subject] = field(default_factory=list, repr=False)
 
     def within(self, namespace: str) -> Judge:
         """Returns a judge that adds to the same findings, and attributes violations to a namespace."""
@@ -74,7 +74,7 @@ class Judge:
         """Declares subjects that the user has listed, such as the entries of a plan. If one is skipped or gets no
         finding, the check is inconclusive and names it. If that is so for all, the check is not evaluated."""
         for subject in subjects:
-            self._listed.add(subject)
+            self._listed.append(Subject(subject))
 
     def add(self, findings: Iterable[Finding]) -> None:
         """Records the findings of a rule."""
@@ -111,13 +111,6 @@ class Judge:
     def not_applicable(self, subject: object, reason: str, **details: Unpack[Details]) -> None:
         """Records that the rule does not apply to the subject. Unlike `skipped`, this closes its earlier findings."""
         self.add([Finding.not_applicable(subject, reason, **details)])
-
-    # The deprecated names of these methods, for type checkers. They also exist at run time.
-    if TYPE_CHECKING:
-        ok = passed
-        bad = failed
-        unsure = inconclusive
-        skip = skipped
 
     def that(self, condition: bool, subject: object, seen: str, **details: Unpack[Details]) -> bool:  # noqa: FBT001
         """Records a passed finding if ``condition`` is true, and a violation otherwise. Returns ``condition``."""
@@ -167,7 +160,7 @@ class Judge:
             count[Verdict.FAILED] or count[Verdict.INCONCLUSIVE]
         )
         if error is None and would_pass:
-            return self._listed.omission(self.findings)
+            return omission(self._listed, self.findings)
         return error
 
     def conclude(self, error: BaseException | None = None) -> tuple[Verdict, str]:

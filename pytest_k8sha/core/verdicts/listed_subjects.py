@@ -3,32 +3,22 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field
 
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
 from pytest_k8sha.core.finding import NOT_APPLICABLE, Finding, Subject
 from pytest_k8sha.core.model import Verdict
 
 
-@dataclass
-class ListedSubjects:
-    """A check passes only if it has evaluated each of them."""
+def omission(subjects: Sequence[Subject], findings: Sequence[Finding]) -> K8shaError | None:
+    """Returns the error with which a check ends if a listed subject has no verdict among ``findings``."""
+    reasons = {subject: _why_unevaluated(subject, findings) for subject in subjects}
+    omitted = [f"{subject} was not evaluated: {why}" for subject, why in reasons.items() if why]
+    if not omitted:
+        return None
 
-    _subjects: list[Subject] = field(default_factory=list)
-
-    def add(self, subject: object) -> None:
-        self._subjects.append(Subject(subject))
-
-    def omission(self, findings: Sequence[Finding]) -> K8shaError | None:
-        """Returns the error with which a check ends if a listed subject has no verdict among ``findings``."""
-        reasons = {subject: _why_unevaluated(subject, findings) for subject in self._subjects}
-        omitted = [f"{subject} was not evaluated: {why}" for subject, why in reasons.items() if why]
-        if not omitted:
-            return None
-
-        remaining = f" (and {len(omitted) - 1} more)" if omitted[1:] else ""
-        error = NotEvaluated if len(omitted) == len(reasons) else Inconclusive
-        return error(f"{omitted[0]}{remaining}")
+    remaining = f" (and {len(omitted) - 1} more)" if omitted[1:] else ""
+    error = NotEvaluated if len(omitted) == len(reasons) else Inconclusive
+    return error(f"{omitted[0]}{remaining}")
 
 
 def _why_unevaluated(subject: Subject, findings: Sequence[Finding]) -> str:

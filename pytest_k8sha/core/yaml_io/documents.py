@@ -67,14 +67,13 @@ def parse(
     path: str,
     problems: list[FileProblem],
     *,
-    scalars_as_text: bool = False,
     scalars: Scalars = "kubernetes",
     duplicate_keys: bool = False,
 ) -> list[tuple[Any, Lines]]:
     """The documents of a YAML text, each with the lines of its keys by ``id`` of the mapping. An empty document is left
     out, unless there is no other. Adds to ``problems``, also for a duplicate key unless
     ``duplicate_keys`` allows it; then the last value counts."""
-    builder = Builder("text" if scalars_as_text else scalars)
+    builder = Builder(scalars)
     errors = []
     try:
         if len(text) > limits.FILE_SIZE:

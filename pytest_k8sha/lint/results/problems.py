@@ -8,12 +8,13 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.catalogue.check_index import installed_checks
 from pytest_k8sha.core.catalogue.declaration import Cause
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.lint.engine.finding import without_indexes
 from pytest_k8sha.lint.linter import NO_INPUT
 from pytest_k8sha.results.findings import Offender, offenders
-from pytest_k8sha.results.model import Finding, ReportModel, Result
+from pytest_k8sha.results.model import ReportModel, Result
 from pytest_k8sha.results.problems import Consequence, TodoItem, object_problems, todo_list
 from pytest_k8sha.results.problems.cause_table import cause_table
 

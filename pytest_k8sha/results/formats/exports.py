@@ -11,7 +11,7 @@ from urllib.parse import quote
 from xml.etree import ElementTree as ET
 
 from pytest_k8sha.core import files
-from pytest_k8sha.core.errors import EnvironmentFailure
+from pytest_k8sha.core.errors import write_errors
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.sarif import MAX_RESULTS, sarif_log, sarif_notification, sarif_rule
 from pytest_k8sha.results import copies
@@ -51,11 +51,9 @@ def write(
         contents[dot] = as_dot(model.dependencies)
 
     for path, text in contents.items():
-        try:
+        with write_errors(path):
             path.parent.mkdir(parents=True, exist_ok=True)
             files.write(path, text, mode=0o644)
-        except OSError as error:
-            raise EnvironmentFailure(f"{path} cannot be written ({error.strerror})") from error
 
 
 def as_sarif(model: ReportModel, new: Collection[str] | None = None) -> dict[str, Any]:
@@ -169,7 +167,7 @@ def _result(offender: Offender, new: Collection[str] | None) -> dict[str, Any]:
 
 
 def _text(offender: Offender) -> str:
-    text = ": ".join(filter(None, [offender.subject, offender.seen]))
+    text = offender.statement
     if offender.on_copy:
         text += " (on a copy)"
     if offender.remedy:

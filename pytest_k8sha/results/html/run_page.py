@@ -31,7 +31,6 @@ from pytest_k8sha.results.html.usage import usages
 from pytest_k8sha.results.labels import TEXT_LIMIT, cut
 from pytest_k8sha.results.model import (
     WORST_FIRST,
-    Finding,
     Group,
     ReportModel,
     Result,
@@ -47,6 +46,7 @@ from pytest_k8sha.results.recovery.table import recovery_table
 from pytest_k8sha.results.rehearsals import answer, heat_map
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.results.exceptions import Exceptions
     from pytest_k8sha.results.tracking.compare import Comparison
 

@@ -105,20 +105,11 @@ class TodoView:
     folded: dict[str, list[Entry]] = field(default_factory=dict)
     """The entries of further problems, of suggestions and of accepted problems, by the anchor of their section."""
     ranked: list[Problem] = field(default_factory=list)
-    """`every`, the most urgent first."""
+    """All problems and suggestions, accepted or not, the most urgent first."""
 
     @property
     def patches(self) -> int:
         return sum(problem.fix is not None for problem in self.open)
-
-    @property
-    def every(self) -> list[Problem]:
-        """All problems and suggestions, accepted or not."""
-        return [row.problem for entry in self.entries for row in entry.rows]
-
-    @property
-    def findings(self) -> int:
-        return sum(len(problem.findings) for problem in self.open)
 
 
 class _Texts:

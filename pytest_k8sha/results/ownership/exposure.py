@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.access import permissions
 from pytest_k8sha.core.access.claims import Claim
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import UNASSIGNED, ObjectRef, Verdict
-from pytest_k8sha.results.model import Finding
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.ownership.owners import Owners

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pytest_k8sha.clusters.dependencies.graph import ALLOW_POLICY, DependencyMap, parts_of
 from pytest_k8sha.core import text_subjects
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import EXCEPT_TENANT, PLATFORM, UNASSIGNED, ObjectRef, Verdict
 from pytest_k8sha.core.reason_code import ReasonCode
 from pytest_k8sha.core.text import plural
@@ -24,7 +25,6 @@ from pytest_k8sha.core.text_subjects import NAME
 from pytest_k8sha.core.upgrade import records as upgrade
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.verdicts.listed_subjects import is_skip
-from pytest_k8sha.results.model import Finding, Result
 from pytest_k8sha.results.ownership import exposure
 from pytest_k8sha.results.ownership.owners import Owners, namespace_of, namespace_of_ref
 from pytest_k8sha.results.recovery.team_rows import TeamRows
@@ -32,6 +32,7 @@ from pytest_k8sha.results.rehearsals import rows as whatif
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.finding import RootCause
+    from pytest_k8sha.results.model import Result
     from pytest_k8sha.results.ownership.selection import Selection
 
 HIDDEN = "[not shown]"

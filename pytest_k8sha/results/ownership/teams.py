@@ -10,9 +10,10 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import PLATFORM, Verdict
 from pytest_k8sha.results.fields import read
-from pytest_k8sha.results.model import ClusterView, Finding, ReportModel, Result
+from pytest_k8sha.results.model import ClusterView, ReportModel, Result
 from pytest_k8sha.results.ownership import exposure
 from pytest_k8sha.results.ownership.owners import (
     APPLIED_FACT,

@@ -22,7 +22,7 @@ def affected_names(item: TodoItem) -> str:
 
         for affected in problem.affected:
             ref = affected.ref
-            name = f"{ref.namespace}/{ref.name}" if ref and ref.namespace else affected.object
+            name = f"{ref.namespace}/{ref.name}" if ref.namespace else affected.object
             if affected.purpose is Purpose.ENTRY_POINT:
                 name += " (entry point)"
             names[problem.cluster, affected.object] = name

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Iterator
+from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from pytest_k8sha.core import text_subjects
@@ -25,66 +26,84 @@ from pytest_k8sha.results.problems.objects import problem_object
 
 
 class ClassifiedFinding(NamedTuple):
-    """A finding with its result. ``position`` is that of its row in the cause: the lowest shows the cause best."""
+    """A failed finding with its result and its cause.
 
-    position: int
+    ``position`` is that of its row in the cause: the lowest shows the cause best.
+    """
+
     finding: Offender
     result: Result
+    cause: Cause
+    position: int = 0
 
 
-class Classified(NamedTuple):
-    """A failed finding, with the object and the cause of the problem that it belongs to."""
+@dataclass
+class CauseGroup:
+    """The findings of one object with one cause, and the groups that follow from it."""
 
     ref: ObjectRef
     cause: Cause
-    member: ClassifiedFinding
+    members: list[ClassifiedFinding] = field(default_factory=list)
+    symptoms: list[CauseGroup] = field(default_factory=list)
+
+    def with_symptoms(self) -> Iterator[CauseGroup]:
+        yield self
+        for symptom in self.symptoms:
+            yield from symptom.with_symptoms()
+
+    @property
+    def is_harmless(self) -> bool:
+        """Whether the rules say that none of its own findings has a consequence."""
+        return all(member.finding.suggestion for member in self.members)
 
 
-def classify(model: ReportModel) -> list[Classified]:
-    """Returns each failed finding with the object and the cause of its problem."""
-    classified = [*_classify_drills(model), *_classify_results(model)]
-    return _move_to_root_objects(classified)
+type _WithObject = tuple[ObjectRef, ClassifiedFinding]
 
 
-def _classify_drills(model: ReportModel) -> Iterator[Classified]:
+def classify(model: ReportModel) -> Iterator[_WithObject]:
+    """Yields each failed finding with the object of its problem."""
+    return _move_to_root_objects([*_classify_drills(model), *_classify_results(model)])
+
+
+def _classify_drills(model: ReportModel) -> Iterator[_WithObject]:
     if model.selection:  # a drill belongs to no team or namespace
         return
 
     for drill in model.failed_drills:
         ref = text_subjects.parse_ref(drill.nodeid)
         for finding in of_result(drill, foreign=False):
-            yield Classified(ref, FAILED_DRILL, ClassifiedFinding(0, finding, drill))
+            yield ref, ClassifiedFinding(finding, drill, FAILED_DRILL)
 
 
-def _classify_results(model: ReportModel) -> Iterator[Classified]:
+def _classify_results(model: ReportModel) -> Iterator[_WithObject]:
     """Yields the failed findings of all results. Those that lack the binding of their problem come last."""
     bindings_of_user: dict[tuple[str, str], dict[str, ObjectRef]] = {}
-    without_binding: list[tuple[Cause, ClassifiedFinding]] = []
-    for cause, member in _with_causes(model):
-        ref = _object(cause, member)
+    without_binding = []
+    for member in _with_causes(model):
+        ref = _object(member)
         if ref is None:
-            without_binding.append((cause, member))
+            without_binding.append(member)
             continue
 
         finding = member.finding
-        user = finding.find("User") if cause.object == "binding" else None
+        user = finding.find("User") if member.cause.object == "binding" else None
         if user and ref.kind in BINDINGS:
             bindings_of_user.setdefault((finding.cluster, user.name), {})[str(ref)] = ref
-        yield Classified(ref, cause, member)
+        yield ref, member
 
     # These name no binding, but other findings may blame exactly one for the same user.
-    for cause, member in without_binding:
+    for member in without_binding:
         finding = member.finding
         user = finding.find("User")
         blamed = bindings_of_user.get((finding.cluster, user.name), {}) if user else {}
         if len(blamed) == 1:
             (ref,) = blamed.values()
         else:
-            ref = problem_object(finding, cause.object)
-        yield Classified(ref, cause, member)
+            ref = problem_object(finding, member.cause.object)
+        yield ref, member
 
 
-def _with_causes(model: ReportModel) -> Iterator[tuple[Cause, ClassifiedFinding]]:
+def _with_causes(model: ReportModel) -> Iterator[ClassifiedFinding]:
     """Yields the failed findings of all results, each with its cause."""
     foreign = foreign_clusters(model)
     for result in model.results:
@@ -95,25 +114,25 @@ def _with_causes(model: ReportModel) -> Iterator[tuple[Cause, ClassifiedFinding]
         fallback = None
         for finding in of_result(result, foreign=result.cluster in foreign):
             if finding.call:
-                yield SEARCH_CAUSES[finding.code], ClassifiedFinding(0, finding, result)
+                yield ClassifiedFinding(finding, result, SEARCH_CAUSES[finding.code])
                 continue
 
             if not result.check:
-                yield FAILED_TEST, ClassifiedFinding(0, finding, result)
+                yield ClassifiedFinding(finding, result, FAILED_TEST)
                 continue
 
             row = table.find(finding)
             if row:
                 cause, position = row
-                yield cause, ClassifiedFinding(position, finding, result)
+                yield ClassifiedFinding(finding, result, cause, position)
             else:
                 fallback = fallback or _unknown_cause(result)
-                yield fallback, ClassifiedFinding(0, finding, result)
+                yield ClassifiedFinding(finding, result, fallback)
 
 
-def _object(cause: Cause, member: ClassifiedFinding) -> ObjectRef | None:
+def _object(member: ClassifiedFinding) -> ObjectRef | None:
     """Returns the object of a finding's problem. None if that is a binding, and the finding names none."""
-    _, finding, result = member
+    finding, result, cause, _ = member
     if not result.check and not finding.call:
         return ObjectRef.for_name(result.nodeid, "Test")
     if not finding.name and not finding.cluster:
@@ -123,7 +142,7 @@ def _object(cause: Cause, member: ClassifiedFinding) -> ObjectRef | None:
     return problem_object(finding, cause.object)
 
 
-def _move_to_root_objects(classified: list[Classified]) -> list[Classified]:
+def _move_to_root_objects(classified: list[_WithObject]) -> Iterator[_WithObject]:
     """Moves a finding to the object of a related finding, so that both can become one problem.
 
     The minimum of an autoscaler goes to the workload that has a single replica. A finding about an unavailable
@@ -131,7 +150,7 @@ def _move_to_root_objects(classified: list[Classified]) -> list[Classified]:
     """
     scaled_workloads: dict[tuple[str, str], ObjectRef] = {}
     blocked: dict[tuple[str, str], ObjectRef] = {}
-    for ref, _, member in classified:
+    for ref, member in classified:
         finding = member.finding
         if finding.code == "single-replica":
             autoscaler = finding.find("HorizontalPodAutoscaler")
@@ -140,15 +159,13 @@ def _move_to_root_objects(classified: list[Classified]) -> list[Classified]:
         elif finding.code == "blocks-own-pods":
             blocked[finding.cluster, ref.namespace] = ref
 
-    moved = []
-    for ref, cause, member in classified:
+    for ref, member in classified:
         cluster = member.finding.cluster
-        if cause.name == "autoscaler-minimum":
+        if member.cause.name == "autoscaler-minimum":
             ref = scaled_workloads.get((cluster, str(ref)), ref)
         elif member.finding.code == "webhook-unavailable":
             ref = blocked.get((cluster, ref.namespace), ref)
-        moved.append(Classified(ref, cause, member))
-    return moved
+        yield ref, member
 
 
 def _table_for(result: Result) -> CauseTable:

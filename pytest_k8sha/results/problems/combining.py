@@ -46,7 +46,7 @@ def combine_problems(problems: Sequence[Problem], model: ReportModel) -> list[Pr
 
 def _cluster_of(problem: Problem) -> str:
     """Returns the cluster that a problem concerns. A check of the fleet names it only as the object."""
-    if not problem.cluster and problem.ref and problem.ref.kind == "Cluster":
+    if not problem.cluster and problem.ref.kind == "Cluster":
         return problem.ref.name
     return problem.cluster
 
@@ -165,7 +165,6 @@ def _combined(parts: Sequence[Problem], ref: ObjectRef, key: str) -> Problem:
         gravest,
         id=_combined_id(cluster, name, key),
         cluster=cluster,
-        object=name,
         ref=ref,
         namespace=namespace_of_ref(ref),
         severity=max((part.severity for part in open_parts), key=severity_rank),

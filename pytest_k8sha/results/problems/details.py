@@ -38,9 +38,8 @@ def advice(problem: Problem, remedy: str) -> Iterator[Paragraph]:
 def evidence(problem: Problem, limit: int) -> Iterator[Paragraph]:
     """Yields the first ``limit`` findings of a problem, counts the others, and says when it was first seen."""
     for finding in problem.findings[:limit]:
-        text = ": ".join(filter(None, [finding.subject, finding.seen]))
         note = f"Accepted {finding.accepted}" if finding.accepted else ""
-        yield Paragraph("finding", finding.check, text, note)
+        yield Paragraph("finding", finding.check, finding.statement, note)
 
     rest = problem.findings[limit:]
     if rest:

@@ -7,46 +7,35 @@ says so, its cause is a matter of hygiene, or the table of causes marks the caus
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.results.problems.cause_table import FALLBACK_PREFIX, Cause
 from pytest_k8sha.results.problems.model import Consequence
 
 if TYPE_CHECKING:
-    from pytest_k8sha.results.problems.classification import ClassifiedFinding
+    from pytest_k8sha.results.problems.classification import CauseGroup, ClassifiedFinding
 
 _READ_ONLY = {"", str(Impact.OBSERVE)}
 """The impacts of checks that only read. A result of the linter has none."""
 
 
-class Evidence(NamedTuple):
-    """The findings of one cause."""
-
-    cause: Cause
-    members: Sequence[ClassifiedFinding]
-
-
-def has_consequence(root: Evidence, symptoms: Sequence[Evidence], *, is_critical: bool) -> bool:
+def has_consequence(root: CauseGroup, *, is_critical: bool) -> bool:
     """Returns whether a cause or one of its symptoms has a consequence.
 
     ``is_critical`` says whether the object is the cluster DNS, an entry point, a database or the backend of a route.
     """
-    if is_harmless(root):
+    _, *symptoms = root.with_symptoms()
+    if root.is_harmless:
         # What always follows from a harmless cause is harmless too. A symptom with a title of its own goes beyond it,
         # such as a volume that ties a deliberate single replica to one zone.
         symptoms = [symptom for symptom in symptoms if symptom.cause.name in root.cause.title_with]
 
-    for cause, members in (root, *symptoms):
-        if any(_shows_consequence(cause, member, is_critical=is_critical) for member in members):
-            return True
-    return False
-
-
-def is_harmless(evidence: Evidence) -> bool:
-    """Returns whether the rules say that none of the findings has a consequence."""
-    return all(member.finding.suggestion for member in evidence.members)
+    return any(
+        _shows_consequence(group.cause, member, is_critical=is_critical)
+        for group in (root, *symptoms)
+        for member in group.members
+    )
 
 
 def _shows_consequence(cause: Cause, member: ClassifiedFinding, *, is_critical: bool) -> bool:

@@ -12,9 +12,8 @@ A Deployment with one replica can fail several checks, and is one problem. It ta
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, field
-from functools import partial, reduce
+from collections.abc import Iterable
+from functools import reduce
 
 from pytest_k8sha.core.combined_fix import combine
 from pytest_k8sha.core.model import PLATFORM, ObjectRef, Verdict
@@ -26,9 +25,8 @@ from pytest_k8sha.results.model import ReportModel, severity_rank
 from pytest_k8sha.results.ownership.owners import namespace_of_ref
 from pytest_k8sha.results.problems import joining
 from pytest_k8sha.results.problems.cause_table import FALLBACK_PREFIX, Cause, cause_table
-from pytest_k8sha.results.problems.classification import ClassifiedFinding, classify
+from pytest_k8sha.results.problems.classification import CauseGroup, ClassifiedFinding, classify
 from pytest_k8sha.results.problems.combining import combine_problems
-from pytest_k8sha.results.problems.evidence import Evidence, is_harmless
 from pytest_k8sha.results.problems.model import Consequence, Problem, TodoItem
 from pytest_k8sha.results.problems.ranking import todo_list, urgency
 from pytest_k8sha.results.problems.rating import Rating
@@ -43,22 +41,7 @@ QUOTED_IN_TITLE = 200
 """The same for what the cluster reports in a status or an event, and for a cause with ``quotes_finding``."""
 
 
-@dataclass
-class _Group:
-    """The findings of one object with one cause, and the groups that follow from it."""
-
-    ref: ObjectRef
-    cause: Cause
-    members: list[ClassifiedFinding] = field(default_factory=list)
-    symptoms: list[_Group] = field(default_factory=list)
-
-    def with_symptoms(self) -> Iterator[_Group]:
-        yield self
-        for symptom in self.symptoms:
-            yield from symptom.with_symptoms()
-
-
-_ByObject = dict[tuple[str, str], dict[str, _Group]]
+_ByObject = dict[tuple[str, str], dict[str, CauseGroup]]
 """The groups by cluster and object, and then by `_key`."""
 
 
@@ -88,23 +71,19 @@ def object_problems(model: ReportModel) -> list[Problem]:
 
     roots = [root for groups in by_object.values() for root in _roots(groups, order)]
 
-    rated = []
-    for root in _join(roots, by_object):
-        problem = _problem(root, omitted)
-        cause, *symptoms = (Evidence(g.cause, g.members) for g in root.with_symptoms())
-        rated.append(rating.rate(problem, cause, symptoms))
+    rated = [rating.rate(_problem(root, omitted), root) for root in _join(roots, by_object)]
     return sorted(rated, key=urgency)
 
 
 def _group(model: ReportModel) -> _ByObject:
     """Returns the groups of each object."""
     by_object: _ByObject = {}
-    for ref, cause, member in classify(model):
+    for ref, member in classify(model):
         # By text, which ignores the API version.
         groups = by_object.setdefault((member.finding.cluster, str(ref)), {})
-        key = _key(cause, member.finding)
+        key = _key(member.cause, member.finding)
         if key not in groups:
-            groups[key] = _Group(ref, cause)
+            groups[key] = CauseGroup(ref, member.cause)
         groups[key].members.append(member)
 
     # The first problem of a result counts its omitted findings, so the order must not depend on that of the results.
@@ -127,10 +106,10 @@ def _count_omitted(model: ReportModel) -> dict[int, int]:
     return omitted
 
 
-def _roots(groups: dict[str, _Group], order: dict[str, int]) -> Iterable[_Group]:
+def _roots(groups: dict[str, CauseGroup], order: dict[str, int]) -> Iterable[CauseGroup]:
     """Moves each group of one object under the first group that absorbs it, and returns those that remain."""
     for group in groups.values():
-        group.members.sort(key=partial(_evidence_order, group.cause))
+        group.members.sort(key=_evidence_order)
 
     roots = dict(groups)
     for group in sorted(groups.values(), key=lambda group: order.get(group.cause.name, 0)):
@@ -144,19 +123,21 @@ def _roots(groups: dict[str, _Group], order: dict[str, int]) -> Iterable[_Group]
     return roots.values()
 
 
-def _evidence_order(cause: Cause, member: ClassifiedFinding) -> tuple[int, bool, str, str]:
+def _evidence_order(member: ClassifiedFinding) -> tuple[int, bool, str, str]:
     """Sorts the finding that shows a cause best to the front. Reports quote it as the evidence."""
-    finding = member.finding
-    # For example, a missing audit label of Pod Security says less than a missing enforce label.
-    is_hygiene = _fits_variant(finding, cause.variants.get("hygiene", ()))
-    return member.position, is_hygiene, finding.name, finding.id
+    return member.position, _is_hygiene(member), member.finding.name, member.finding.id
+
+
+def _is_hygiene(member: ClassifiedFinding) -> bool:
+    """For example, a missing audit label of Pod Security says less than a missing enforce label."""
+    return _fits_variant(member.finding, member.cause.variants.get("hygiene", ()))
 
 
 def _fits_variant(finding: Offender, codes_or_fields: tuple[str, ...]) -> bool:
     return finding.code in codes_or_fields or finding.location.field in codes_or_fields
 
 
-def _join(roots: list[_Group], by_object: _ByObject) -> list[_Group]:
+def _join(roots: list[CauseGroup], by_object: _ByObject) -> list[CauseGroup]:
     """Moves each symptom that the cluster reports under the group that explains it. Returns the remaining roots."""
     remaining = []
     for root in roots:
@@ -169,18 +150,16 @@ def _join(roots: list[_Group], by_object: _ByObject) -> list[_Group]:
     return remaining
 
 
-def _explanation(symptom: _Group, by_object: _ByObject) -> _Group | None:
+def _explanation(symptom: CauseGroup, by_object: _ByObject) -> CauseGroup | None:
     lead = symptom.members[0].finding
     # Objects can refer to each other, which must not form a cycle.
     below = {id(group) for group in symptom.with_symptoms()}
 
     candidates = []
-    for ref in joining.places(symptom.ref, symptom.cause, symptom.members):
+    for ref in joining.places(symptom):
         for group in by_object.get((lead.cluster, str(ref)), {}).values():
             rank = joining.rank(symptom.cause, group.cause, ref, lead.symptom_of)
-            if rank is None or id(group) in below:
-                continue
-            if not is_harmless(Evidence(group.cause, group.members)):
+            if rank is not None and id(group) not in below and not group.is_harmless:
                 candidates.append((rank, group))
 
     if not candidates:
@@ -198,14 +177,14 @@ def _absorbs(cause: Cause, symptom: str, finding: Offender) -> bool:
     return cause.only_if.get(symptom, "") in finding.seen
 
 
-def _problem(root: _Group, omitted: dict[int, int]) -> Problem:
+def _problem(root: CauseGroup, omitted: dict[int, int]) -> Problem:
     """Returns the problem for a group and its symptoms.
 
     The first problem of a result takes that result's entry out of ``omitted``, so that it is counted once.
     """
     cause = root.cause
-    root.members.sort(key=partial(_gravest_first, cause))
-    _, lead, result = root.members[0]
+    root.members.sort(key=_gravest_first)
+    lead, result, _, _ = root.members[0]
     groups = list(root.with_symptoms())
     members = [member for group in groups for member in group.members]
     findings = tuple(member.finding for member in members)
@@ -240,7 +219,6 @@ def _problem(root: _Group, omitted: dict[int, int]) -> Problem:
         consequence=consequence,
         severity=max({finding.severity for finding in findings}, key=severity_rank),
         cluster=lead.cluster,
-        object=str(root.ref),
         namespace=namespace_of_ref(root.ref) or _shared(namespaces),
         team=_team(root, findings),
         remedy=remedy or general_remedy,
@@ -257,7 +235,7 @@ def _problem(root: _Group, omitted: dict[int, int]) -> Problem:
     )
 
 
-def _team(root: _Group, findings: tuple[Offender, ...]) -> str:
+def _team(root: CauseGroup, findings: tuple[Offender, ...]) -> str:
     """Returns the team of a problem. A cluster-scoped object that concerns several teams belongs to none of them."""
     is_cluster_scoped = root.ref.kind not in {"", "Tenant"} and not namespace_of_ref(root.ref)
     concerned = {member.finding.team for member in root.members} - {"", PLATFORM}
@@ -267,16 +245,15 @@ def _team(root: _Group, findings: tuple[Offender, ...]) -> str:
     return next((finding.team for finding in findings if finding.team), "")
 
 
-def _gravest_first(cause: Cause, member: ClassifiedFinding) -> tuple[bool, ...]:
+def _gravest_first(member: ClassifiedFinding) -> tuple[bool, ...]:
     """Sorts the finding that leads a problem to the front. Equally grave ones keep their `_evidence_order`."""
     finding = member.finding
     # That etcd loses its quorum says more than that a Deployment then gets no new pod.
-    is_effect = cause.object == "cluster" and bool(finding.namespace)
-    is_hygiene = _fits_variant(finding, cause.variants.get("hygiene", ()))
-    return finding.suggestion, is_hygiene, not finding.title, is_effect
+    is_effect = member.cause.object == "cluster" and bool(finding.namespace)
+    return finding.suggestion, _is_hygiene(member), not finding.title, is_effect
 
 
-def _specific_title(groups: list[_Group], variant: str) -> str:
+def _specific_title(groups: list[CauseGroup], variant: str) -> str:
     """Returns the title that a finding gives its problem. Empty if there is none, or if a symptom goes beyond it."""
     group = _group_in_title(groups, variant)
     if any(symptom is not group and symptom.cause.name == variant for symptom in groups):
@@ -285,7 +262,7 @@ def _specific_title(groups: list[_Group], variant: str) -> str:
 
 
 def _variant(
-    groups: list[_Group], findings: tuple[Offender, ...], *, is_complete: bool
+    groups: list[CauseGroup], findings: tuple[Offender, ...], *, is_complete: bool
 ) -> tuple[str, Consequence]:
     """Returns the variant of a problem's title, and its consequence. ``groups`` are its root and the symptoms."""
     cause = groups[0].cause
@@ -310,7 +287,7 @@ def _variant(
     return variant, consequence
 
 
-def _quoted_finding(groups: list[_Group]) -> Offender | None:
+def _quoted_finding(groups: list[CauseGroup]) -> Offender | None:
     """Returns the finding whose words from the cluster complete the title. None if the title says enough."""
     root = groups[0].cause
     reported = [g.members[0].finding for g in groups if g.cause.name in joining.EXPLAINED_BY]
@@ -319,7 +296,7 @@ def _quoted_finding(groups: list[_Group]) -> Offender | None:
     return None
 
 
-def _group_in_title(groups: list[_Group], variant: str) -> _Group:
+def _group_in_title(groups: list[CauseGroup], variant: str) -> CauseGroup:
     """Returns the group that the title describes: the root, unless the title is entirely that of a symptom."""
     root = groups[0]
     for group in groups:
@@ -340,7 +317,7 @@ def _shared(values: Iterable[str]) -> str:
     return distinct.pop() if len(distinct) == 1 else ""
 
 
-def _specific_remedy(root: _Group) -> str:
+def _specific_remedy(root: CauseGroup) -> str:
     """Returns the remedy of the findings that show the cause best. Empty if they have too many different ones."""
     members = root.members
     if not root.cause.parts:

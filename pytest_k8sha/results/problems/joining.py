@@ -5,7 +5,6 @@ Unlike with ``absorbs``, that problem can be about another object: one that the 
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import ObjectRef
@@ -13,7 +12,7 @@ from pytest_k8sha.results.problems.model import Consequence
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.problems.cause_table import Cause
-    from pytest_k8sha.results.problems.classification import ClassifiedFinding
+    from pytest_k8sha.results.problems.classification import CauseGroup
 
 EXPLAINED = "explained"
 """The variant of a finding whose cause other objects prove, so that its remedy is the most specific."""
@@ -109,14 +108,14 @@ UNSPECIFIC = {"unhealthy-object", "recurring-warning"}
 _MANY_CAUSES = {"Deployment", "StatefulSet", "DaemonSet", "CronJob", "Job", "Pod", "Namespace"}
 
 
-def places(ref: ObjectRef, cause: Cause, members: Sequence[ClassifiedFinding]) -> list[ObjectRef]:
+def places(symptom: CauseGroup) -> list[ObjectRef]:
     """Returns the objects whose problems may explain the findings of a symptom, the nearest first."""
-    first, *others = (member.finding for member in members)
-    if cause.name == "node-not-ready":
+    first, *others = (member.finding for member in symptom.members)
+    if symptom.cause.name == "node-not-ready":
         return [ObjectRef.for_name(first.cluster, "Cluster")]
 
     shared = [other for other in first.related if all(other in f.related for f in others)]
-    return [ref, *shared]
+    return [symptom.ref, *shared]
 
 
 def rank(symptom: Cause, cause: Cause, ref: ObjectRef, marked: str) -> int | None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 from enum import IntEnum
+from functools import cached_property
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.catalogue.check_index import prefixes_of
@@ -83,7 +84,8 @@ class Problem:
     severity: str
     """The highest severity of its findings."""
     cluster: str
-    object: str
+    ref: ObjectRef
+    """The object that it is about."""
     namespace: str
     team: str
     """Empty if no team owns the object."""
@@ -97,8 +99,6 @@ class Problem:
     """A remedy that applies to any object with this cause."""
     omitted: int = 0
     """How many more findings its checks had than the record kept. Each is counted in one problem only."""
-    ref: ObjectRef | None = field(default=None, compare=False)
-    """``object`` as data."""
     purpose: Purpose | None = None
     """Set if the problem can stop the cluster DNS, an entry point or a database."""
     minor: bool = False
@@ -125,6 +125,11 @@ class Problem:
     """Whether data would be lost for good."""
     template: str = ""
     """The title that one of its findings gives, before the object is filled in. Empty for the title of its cause."""
+
+    @cached_property
+    def object(self) -> str:
+        """The text of ``ref``, which ignores the API version."""
+        return str(self.ref)
 
     @property
     def to_fix(self) -> tuple[Problem, ...]:
@@ -167,17 +172,6 @@ class Problem:
             if part.object not in {self.object, f"Cluster {self.cluster}"}:
                 by_object.setdefault(part.object, part)
         return tuple(by_object.values())
-
-    @property
-    def entry(self) -> tuple[str, ...]:
-        """The cause, the purpose or urgency, and the variant. Commands accept each prefix, joined with dots."""
-        if self.add_on:
-            return "add-on", self.add_on
-        return (
-            self.cause,
-            self.purpose or ("minor" if self.minor else "other"),
-            self.variant or "only",
-        )
 
     @property
     def checks(self) -> list[str]:

@@ -72,7 +72,6 @@ def _suggestions(text: str, problems: Sequence[Problem], checks: Iterable[str]) 
 
 def _names(problem: Problem) -> set[str]:
     """Returns every name by which a command can refer to a problem."""
-    entries = (".".join(problem.entry[:length]) for length in (2, 3))
     key = entry_key(problem)
     if problem.parts:
         return {problem.id, problem.cause, str(key), key.cause}
@@ -82,7 +81,6 @@ def _names(problem: Problem) -> set[str]:
         problem.cause,
         str(key),
         *([] if problem.add_on else [key.cause]),
-        *entries,
         *problem.checks,
         *(finding.id for finding in problem.findings),
     }

@@ -140,7 +140,7 @@ def _entry(name: str, group: Sequence[Problem]) -> TodoItem:
 
 def _start_of_outage(group: Sequence[Problem], purpose: Purpose) -> str:
     """Returns what leads from a title to its outage. It names the objects with the purpose, unless all have it."""
-    objects = {p.object: p.ref or p.object for p in group if p.purpose is purpose}
+    objects = {p.object: p.ref for p in group if p.purpose is purpose}
     if not objects or all(problem.object in objects for problem in group):
         return ":"
     return title("; for {object},", list(objects.values()))
@@ -196,7 +196,7 @@ def _title_of_all(group: Sequence[Problem], cause: Cause | None) -> str:
     if not template or (cause in SEARCH_CAUSES.values() and not first.call):
         template = f"{{object}} {{fails|fail}} {first.checks[0]}"
 
-    objects = {problem.object: problem.ref or problem.object for problem in group}
+    objects = {problem.object: problem.ref for problem in group}
     if first.call:
         calls = [problem.call or problem.object for problem in group]
         objects = {call: ObjectRef.for_name(call) for call in calls}

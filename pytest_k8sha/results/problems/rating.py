@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -11,11 +10,12 @@ from pytest_k8sha.core.catalogue.tags import Tag
 from pytest_k8sha.core.model import PLATFORM, Purpose, Severity, Verdict
 from pytest_k8sha.results.model import RehearsedPatch, ReportModel, severity_rank
 from pytest_k8sha.results.ownership.owners import APPLIED_FACT, Owners
-from pytest_k8sha.results.problems.evidence import Evidence, has_consequence, is_harmless
+from pytest_k8sha.results.problems.evidence import has_consequence
 from pytest_k8sha.results.problems.model import Consequence, Problem
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.problems.cause_table import Cause
+    from pytest_k8sha.results.problems.classification import CauseGroup
 
 _BRIEF_OUTAGES = {"", "autoscaler"}
 """The variants of a single replica whose pod can be replaced on another node."""
@@ -37,7 +37,7 @@ class Rating:
                 if finding.purpose:
                     self._purposes[result.cluster, str(finding.object)] = finding.purpose
 
-    def rate(self, problem: Problem, root: Evidence, symptoms: Sequence[Evidence]) -> Problem:
+    def rate(self, problem: Problem, root: CauseGroup) -> Problem:
         """Returns the problem with the rehearsal of its patch, its dependents and its urgency."""
         run = root.members[0].result.run
         rehearsal = self._model.patches.get((run, problem.id))
@@ -49,13 +49,11 @@ class Rating:
         if dependencies is not None and is_outage:
             problem = replace(problem, dependents=dependencies.dependents_of(problem.object))
 
-        if self._is_suggestion(problem, root, symptoms):
+        if self._is_suggestion(problem, root):
             return self._as_suggestion(problem, root)
         return self._with_urgency(problem, root.cause)
 
-    def _is_suggestion(
-        self, problem: Problem, root: Evidence, symptoms: Sequence[Evidence]
-    ) -> bool:
+    def _is_suggestion(self, problem: Problem, root: CauseGroup) -> bool:
         has_purpose = (problem.cluster, problem.object) in self._purposes
         is_add_on = self._belongs_to_add_on(problem)
 
@@ -66,19 +64,19 @@ class Rating:
 
         # A variant can be milder than its cause, such as a missing audit label beside the right enforce label.
         if problem.consequence is Consequence.HYGIENE:
-            root = Evidence(root.cause._replace(consequence=Consequence.HYGIENE), root.members)
+            root = replace(root, cause=root.cause._replace(consequence=Consequence.HYGIENE))
 
         # The route of an add-on usually leads to its dashboard.
         is_critical = has_purpose or (not is_add_on and self._is_route_backend(problem))
-        return not has_consequence(root, symptoms, is_critical=is_critical)
+        return not has_consequence(root, is_critical=is_critical)
 
     def _is_route_backend(self, problem: Problem) -> bool:
         dependencies = self._model.dependencies.get(problem.cluster)
         return dependencies is not None and problem.object in dependencies.route_backends
 
-    def _as_suggestion(self, problem: Problem, root: Evidence) -> Problem:
+    def _as_suggestion(self, problem: Problem, root: CauseGroup) -> Problem:
         # Where the rule has found no consequence, that of the cause, such as "broken now", would be untrue.
-        consequence = Consequence.HYGIENE if is_harmless(root) else problem.consequence
+        consequence = Consequence.HYGIENE if root.is_harmless else problem.consequence
         return replace(
             problem,
             suggestion=True,

@@ -7,7 +7,6 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.text import one_line, plural, plural_of
-from pytest_k8sha.core.text_subjects import parse_ref
 from pytest_k8sha.results.labels import listed
 
 if TYPE_CHECKING:
@@ -23,16 +22,15 @@ _WORKLOADS = frozenset({"Deployment", "StatefulSet", "DaemonSet"})
 """Workloads are known by their names, so titles omit these kinds."""
 
 
-def title(template: str, objects: Sequence[ObjectRef | str]) -> str:
+def title(template: str, refs: Sequence[ObjectRef]) -> str:
     """Replaces ``{object}`` with the objects, and ``{has|have}`` with the form that suits their number."""
-    refs = [parse_ref(ref) if isinstance(ref, str) else ref for ref in objects]
     names = listed(_names(refs), NAMED) + _place_of_unnamed(refs)
 
     def fill(field: re.Match[str]) -> str:
         singular, plural_form = field.groups()
         if singular is None:
             return names
-        return singular if len(objects) == 1 else plural_form
+        return singular if len(refs) == 1 else plural_form
 
     return one_line(_FIELD.sub(fill, template))
 

@@ -12,7 +12,8 @@ from pytest_k8sha.results.recovery import standby
 from pytest_k8sha.results.recovery.rows import POINTS, RESTORE_TABLES, PointRow, RestoreRow
 
 if TYPE_CHECKING:
-    from pytest_k8sha.results.model import Finding, Result
+    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.results.model import Result
 
 _TEXTS = {"reason", "saved_by", "store", "restored_by", "backup", "not_compared"}
 """The columns that can name the objects of other teams."""

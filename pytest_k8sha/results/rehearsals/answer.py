@@ -16,7 +16,7 @@ from pytest_k8sha.core.text import plural
 from pytest_k8sha.results.copies import REHEARSALS
 from pytest_k8sha.results.dependencies.text import block_on_hang, depend_on
 from pytest_k8sha.results.labels import listed
-from pytest_k8sha.results.model import WORST_FIRST, Finding, ReportModel, Result, severity_rank
+from pytest_k8sha.results.model import WORST_FIRST, ReportModel, Result, severity_rank
 from pytest_k8sha.results.rehearsals import rows
 from pytest_k8sha.results.rehearsals.check_ids import (
     RECOVERY_CHECKS,
@@ -27,6 +27,7 @@ from pytest_k8sha.results.shared_values import shared
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.dependencies.graph import DependencyMap
+    from pytest_k8sha.core.finding import Finding
 
 _ON_REQUEST = (*REHEARSALS, "AVL-UPG-")
 _CHECKS = (*_ON_REQUEST, "AVL-STA-", "AVL-USE-", "AVL-RUN-002", "AVL-RUN-003")

@@ -78,7 +78,7 @@ class Entries:
             start += wrap(f"affects {affected}", _INDENT)
 
         finding = item.problems[0].findings[0]
-        observed = ": ".join(filter(None, [finding.subject, finding.seen]))
+        observed = finding.statement
         limit = releases.finding_rows(self.model, default=3)
         evidence = wrap(f"{finding.check}: {observed}", _INDENT, limit=limit)
         if item.cause in EXPLAINED_BY and title.endswith(finding.cause):

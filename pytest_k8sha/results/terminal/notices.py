@@ -7,7 +7,6 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.core.reason_code import ReasonCode
 from pytest_k8sha.core.text import plural
 from pytest_k8sha.results import copies
 from pytest_k8sha.results.dependencies import unobserved
@@ -133,7 +132,7 @@ class Notices:
             r for r in open_results if r not in stopped and not missing_rights.missing_right(r)
         ]
         if only_errors:
-            others = [result for result in others if not _ran_to_end(result)]
+            others = [result for result in others if not result.ran_to_end]
         if others:
             first = others[0]
             where = f" on {first.cluster}" if first.cluster else ""
@@ -191,13 +190,6 @@ class Notices:
     def leftovers(self) -> list[str]:
         """Returns a line for each object that the run could not remove."""
         return [left_behind(t.what, t.cluster, t.problem, t.remedy) for t in self.model.teardowns]
-
-
-def _ran_to_end(result: Result) -> bool:
-    """Whether a check examined all of its subjects, even if it could not decide about some."""
-    if result.verdict is Verdict.FAILED:
-        return not result.unfinished
-    return result.unfinished == "" and result.reason_code is ReasonCode.FINDINGS
 
 
 def _and_more(count: int) -> str:

@@ -67,12 +67,10 @@ def cut(text: str, limit: int, suffix: str = "") -> str:
     return shorten(text, room) + suffix
 
 
-def wrap(
-    text: str, first: str = "", *, limit: int | None = None, suffix: str = "", if_cut: str = ""
-) -> list[str]:
+def wrap(text: str, first: str = "", *, limit: int | None = None, suffix: str = "") -> list[str]:
     """Wraps text into at most ``limit`` lines, with a hanging indent after the prefix ``first``.
 
-    ``suffix`` is appended without a line break in it. ``if_cut`` replaces it if the text had to be shortened.
+    ``suffix`` is appended without a line break in it.
     """
     text = one_line(text)
     room = COLUMNS - len(first)
@@ -81,7 +79,6 @@ def wrap(
         lines.append("")
 
     if limit is not None and len(lines) > limit:
-        suffix = if_cut or suffix
         last = f"{lines[limit - 1]}…"
         lines = lines[: limit - 1]
         kept = room - width_of(suffix)

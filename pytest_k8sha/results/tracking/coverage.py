@@ -15,7 +15,8 @@ from pytest_k8sha.results.not_checked.open_results import has_failed_control
 from pytest_k8sha.results.tracking.unread import Unread
 
 if TYPE_CHECKING:
-    from pytest_k8sha.results.model import Finding, Result
+    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.results.model import Result
 
 WORKLOAD_KINDS = frozenset({"Deployment", "StatefulSet"})
 _JUDGED = frozenset({Verdict.PASSED, Verdict.FAILED})

@@ -16,7 +16,8 @@ from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.core.upgrade import records as upgrade
 
 if TYPE_CHECKING:
-    from pytest_k8sha.results.model import Finding, Result
+    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.results.model import Result
 
 OTHER_SOURCE = "other source"
 """Stands for an inconclusive subject that is not an object of the API, such as a persona or a metrics server."""

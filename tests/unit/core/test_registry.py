@@ -33,7 +33,7 @@ from pytest_k8sha.models.tenants.tenancy_models.registry import Models
 from pytest_k8sha.models.workloads.namespaces import ADD_ON_NAMESPACES, MANAGED_NAMESPACES
 from pytest_k8sha.nightly.baseline import ClusterBaseline, changes
 from pytest_k8sha.plugin.fixture_support import inline_checks
-from pytest_k8sha.results import as_json
+from pytest_k8sha.results.formats.json_export import as_json
 from pytest_k8sha.results.html import run_page
 from pytest_k8sha.results.merge import merge
 from pytest_k8sha.results.terminal.overview import Overview

@@ -14,6 +14,7 @@ from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.results.answers.model import Basis, RunQuestion, ShortAnswer
 from pytest_k8sha.results.answers.questions import FEWEST_CHECKS, is_nothing_broken, run_answers
 from pytest_k8sha.results.exceptions import Rule, apply
+from pytest_k8sha.results.formats import json_export
 from pytest_k8sha.results.html import run_page
 from pytest_k8sha.results.ownership import teams
 from pytest_k8sha.results.problems import Consequence, problems
@@ -111,7 +112,7 @@ def every_form(model):
         " ".join(overview.details()),
         run_page.render(model),
         run_page.render_summary(model),
-        json.dumps(reports.as_json(model)),
+        json.dumps(json_export.as_json(model)),
     ]
     return [" ".join(form.split()) for form in forms]
 

@@ -11,10 +11,10 @@ from pytest_k8sha.audits import oscal
 from pytest_k8sha.drills import controls
 from pytest_k8sha.nightly.baseline import ClusterBaseline, changes
 from pytest_k8sha.nightly.history.fault_table.table import Collector
-from pytest_k8sha.results import as_json
 from pytest_k8sha.results.findings import offenders
 from pytest_k8sha.results.fixes.fix_plan import Target
 from pytest_k8sha.results.formats import exports
+from pytest_k8sha.results.formats.json_export import as_json
 from pytest_k8sha.results.html import run_page
 from pytest_k8sha.results.merge import merge
 from pytest_k8sha.results.terminal.overview import Overview

@@ -12,10 +12,10 @@ from pytest_k8sha.audits.withholding import Pseudonyms
 from pytest_k8sha.clusters.dependencies.edges import BLOCKING_LABEL, Edge, UnresolvedAddress
 from pytest_k8sha.clusters.dependencies.graph import MAX_DEPENDENTS, DependencyMap
 from pytest_k8sha.core.safety.hash_chain import Line
-from pytest_k8sha.results import as_json
 from pytest_k8sha.results.dependencies import searched
 from pytest_k8sha.results.dependencies.drawing import HEIGHT, WIDTH, drawings
 from pytest_k8sha.results.dependencies.text import as_dot, block_on_hang, depend_on
+from pytest_k8sha.results.formats.json_export import as_json
 from pytest_k8sha.results.html.run_page import render
 from pytest_k8sha.results.merge import merge
 from pytest_k8sha.results.ownership.teams import select

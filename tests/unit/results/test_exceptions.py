@@ -18,10 +18,10 @@ from pytest_k8sha.cli.app import app
 from pytest_k8sha.cli.schema import of
 from pytest_k8sha.core.errors import FileProblems
 from pytest_k8sha.core.safety.hash_chain import Record
-from pytest_k8sha.results import as_json
 from pytest_k8sha.results.exceptions import Exceptions, Rule, apply, read, rule_for
 from pytest_k8sha.results.exceptions.exceptions_file import add
 from pytest_k8sha.results.findings import offenders
+from pytest_k8sha.results.formats.json_export import as_json
 from pytest_k8sha.results.html.run_page import render
 from pytest_k8sha.results.labels import headline
 from pytest_k8sha.results.model import ReportModel

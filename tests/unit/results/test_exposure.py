@@ -7,13 +7,12 @@ from datetime import date
 
 import pytest
 
-from pytest_k8sha import results as reports
 from pytest_k8sha.nightly.history.build import build
 from pytest_k8sha.nightly.history.nights import Sources
 from pytest_k8sha.results import threshold
 from pytest_k8sha.results.exceptions import apply, rule_for, rule_for_problems
 from pytest_k8sha.results.findings import offenders
-from pytest_k8sha.results.formats import exports
+from pytest_k8sha.results.formats import exports, json_export
 from pytest_k8sha.results.html.run_page import render
 from pytest_k8sha.results.ownership.teams import select
 from pytest_k8sha.results.problems import problems
@@ -63,7 +62,7 @@ def test_a_team_is_told_that_its_secrets_can_be_read_but_not_by_whom(selection):
     assert causes(filtered) == [("secrets-exposed", "Namespace shop", "shop")]
     assert threshold.reasons(filtered, "any")
     for text in (
-        json.dumps(reports.as_json(filtered)),
+        json.dumps(json_export.as_json(filtered)),
         json.dumps(exports.as_sarif(filtered)),
         render(filtered),
     ):

@@ -13,7 +13,6 @@ from types import SimpleNamespace
 
 import pytest
 
-from pytest_k8sha import results as reports
 from pytest_k8sha.checks.availability import workloads
 from pytest_k8sha.checks.availability.workloads.disruptions import budgets
 from pytest_k8sha.core.catalogue.check_index import bundled_checks
@@ -31,7 +30,7 @@ from pytest_k8sha.models.workloads.model import Inventory, Workload
 from pytest_k8sha.nightly.baseline import ClusterBaseline
 from pytest_k8sha.plugin.output.masking import mask_result
 from pytest_k8sha.results.findings import offenders
-from pytest_k8sha.results.formats import exports
+from pytest_k8sha.results.formats import exports, json_export
 from pytest_k8sha.results.merge import merge
 from pytest_k8sha.results.model import ReportModel
 from pytest_k8sha.results.ownership.teams import select, team_names
@@ -215,7 +214,7 @@ def test_json_and_sarif_have_the_objects_and_the_location():
         "related": [API.as_dict()],
         "location": {"field": "spec.minAvailable"},
     }
-    assert reports.as_json(model)["problems"][0]["findings"][0].items() >= expected.items()
+    assert json_export.as_json(model)["problems"][0]["findings"][0].items() >= expected.items()
     assert (
         exports.as_sarif(model)["runs"][0]["results"][0]["properties"].items() >= expected.items()
     )
@@ -257,7 +256,7 @@ def test_a_team_sees_no_object_of_another_team():
         ("own", (BUDGET,)),
         ("both", (API,)),
     ]
-    text = json.dumps([reports.as_json(filtered), exports.as_sarif(filtered)])
+    text = json.dumps([json_export.as_json(filtered), exports.as_sarif(filtered)])
     assert [name for name in ("lake", "etl") if name in text] == []
 
 

@@ -14,6 +14,7 @@ from pytest_k8sha import results as reports
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety.hash_chain import Line, Record, RecordFile, read
+from pytest_k8sha.results.formats import json_export
 from pytest_k8sha.results.html.run_page import render
 from pytest_k8sha.results.labels import headline
 from pytest_k8sha.results.merge import merge
@@ -97,7 +98,7 @@ RECORDS = st.lists(st.lists(RESULT, max_size=6), max_size=4).map(
 
 def order_independent_json(model: ReportModel) -> str:
     """All of a model that must not depend on the order of the records."""
-    data = reports.as_json(model)
+    data = json_export.as_json(model)
     return json.dumps(
         {name: data[name] for name in ("totals", "suites", "results", "worst", "headline")},
         sort_keys=True,
@@ -271,7 +272,7 @@ def test_a_malformed_result_is_inconclusive():
 
     assert [r.verdict for r in model.results] == [Verdict.INCONCLUSIVE]
     assert model.results[0].history
-    assert json.dumps(reports.as_json(model))
+    assert json.dumps(json_export.as_json(model))
 
 
 @pytest.fixture
@@ -304,7 +305,7 @@ def test_an_interruption_is_not_a_crash(unfinished_runs):
 def test_the_report_shows_that_runs_did_not_finish(unfinished_runs):
     assert unfinished_runs.crashed
     assert unfinished_runs.interrupted
-    assert reports.as_json(unfinished_runs)["crashed"]
+    assert json_export.as_json(unfinished_runs)["crashed"]
     assert headline(unfinished_runs).text == "The run did not finish; 1 check passed until then"
 
 

@@ -23,6 +23,7 @@ from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.fix import Change, Fix
 from pytest_k8sha.core.registry import System, systems
 from pytest_k8sha.core.safety import hash_chain
+from pytest_k8sha.core.text_subjects import parse_ref
 from pytest_k8sha.results.findings import offenders
 from pytest_k8sha.results.merge import recorded_result
 from pytest_k8sha.results.model import ReportModel, Result
@@ -360,7 +361,7 @@ def test_combined_changes_keep_their_order() -> None:
     ],
 )
 def test_titles_list_objects_as_plain_text(objects: list[str], expected: str) -> None:
-    assert title("{object} {is|are} open", objects) == expected
+    assert title("{object} {is|are} open", [parse_ref(text) for text in objects]) == expected
 
 
 VALID = 'consequence = "broken"\ntitle = "{object} leaks"\nchecks = ["AVL-CUP-001"]\n'

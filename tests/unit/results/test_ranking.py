@@ -8,6 +8,7 @@ from datetime import date
 
 import pytest
 
+from pytest_k8sha.core.text_subjects import parse_ref
 from pytest_k8sha.results.exceptions import Rule, apply
 from pytest_k8sha.results.model import ClusterView, ReportModel
 from pytest_k8sha.results.ownership.selection import Selection
@@ -213,7 +214,7 @@ def test_a_namespace_that_lacks_only_warnings_or_egress_rules_is_not_open(lesser
     )
     assert minor.id == exposed.id
     assert minor.title != exposed.title
-    (entry,) = todo_list([minor, replace(minor, object="Namespace other", ref=None)])
+    (entry,) = todo_list([minor, replace(minor, ref=parse_ref("Namespace other"))])
     assert entry.title.split()[-3:] == minor.title.split()[-3:]
     rule = Rule(problem=minor.cause, namespace="shop", reason="by design", until=date(2999, 1, 1))
     assert apply(model_of(lesser), [rule]).problems == 1
@@ -268,7 +269,7 @@ def test_a_webhook_that_blocks_its_own_pods_absorbs_the_losses_in_its_namespace(
 
 def test_a_title_puts_no_other_kind_before_a_workload():
     assert (
-        title("{object}", ["PodDisruptionBudget shop/all", DATABASE])
+        title("{object}", [parse_ref("PodDisruptionBudget shop/all"), parse_ref(DATABASE)])
         == "shop/db and PodDisruptionBudget shop/all"
     )
 

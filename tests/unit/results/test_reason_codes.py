@@ -7,7 +7,6 @@ from types import SimpleNamespace
 
 import pytest
 
-from pytest_k8sha import results as reports
 from pytest_k8sha.checks.failover import mesh_failover
 from pytest_k8sha.clusters.capabilities import Capabilities
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
@@ -17,6 +16,7 @@ from pytest_k8sha.core.reason_code import ReasonCode
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.plugin.verdicts import require_of_cluster
 from pytest_k8sha.results import threshold
+from pytest_k8sha.results.formats import json_export
 from pytest_k8sha.results.merge import merge
 from pytest_k8sha.results.ownership.teams import select
 from tests import rewording
@@ -113,4 +113,4 @@ def test_a_team_gets_its_own_conclusion_unless_an_error_ended_the_check(finding)
 
 def test_the_json_export_has_only_the_listed_keys():
     model, *_ = variants(error=Inconclusive("the API is gone"))
-    assert not any("reason_code" in data for data in reports.as_json(model)["results"])
+    assert not any("reason_code" in data for data in json_export.as_json(model)["results"])

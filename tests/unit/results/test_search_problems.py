@@ -8,6 +8,7 @@ import pytest
 from click.testing import CliRunner
 
 from pytest_k8sha.cli.app import app
+from pytest_k8sha.cli.options import FAIL_ON
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.safety.hash_chain import Record
 from pytest_k8sha.core.verdicts.judge import Judge
@@ -97,7 +98,7 @@ def test_each_kind_has_a_cause_of_its_own_and_fails_the_run_at_each_level(kind):
     assert problem.call == "web -> db"
     assert problem.cause not in cause_table().causes
     assert not problem.minor
-    assert all(threshold.reasons(model, level) for level in threshold.LEVELS)
+    assert all(threshold.reasons(model, level) for level in FAIL_ON)
 
 
 def test_the_page_starts_with_the_table_and_has_each_remedy_once():

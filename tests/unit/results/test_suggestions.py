@@ -114,15 +114,6 @@ def test_one_cause_is_one_entry_and_suggestions_come_last():
         assert problem_lookup.matching(entry.id, found) == list(entry.problems)
 
 
-def test_the_ids_that_earlier_releases_printed_still_select_their_problems():
-    findings = of(INGRESS, "single-replica", "entry-point"), of(WEB, "single-replica")
-    found = problems(model_of(single(*findings)))
-
-    for name, expected in (("entry-point", INGRESS), ("other", WEB), ("other.only", WEB)):
-        (problem,) = problem_lookup.matching(f"single-replica.{name}", found)
-        assert problem.object == expected
-
-
 def test_a_rule_can_select_a_more_specific_title_without_a_new_id():
     def problem(**fields):
         finding = of(WEB, "blocks-eviction", **fields)

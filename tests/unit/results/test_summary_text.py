@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from pytest_k8sha import results as reports
 from pytest_k8sha.core.durations import format_duration
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.results.html.run_page import render
-from pytest_k8sha.results.labels import advice, figure, headline, listed, rate
+from pytest_k8sha.results.labels import advice, badge, figure, headline, listed, rate
 from pytest_k8sha.results.merge import merge
 from pytest_k8sha.results.terminal.overview import Overview
 from pytest_k8sha.results.worst import worst
@@ -220,14 +219,14 @@ def test_the_summary_counts_all_failures(four_failures):
 
 
 def test_each_verdict_has_a_badge():
-    badges = [reports.badge(verdict) for verdict in Verdict]
+    badges = [badge(verdict) for verdict in Verdict]
 
     assert badges == ["✓ passed", "✕ failed", "? inconclusive", "\N{EN DASH} not evaluated"]
 
 
 def test_an_unknown_verdict_has_no_badge():
     with pytest.raises(ValueError, match="nonsense"):
-        reports.badge("nonsense")
+        badge("nonsense")
 
 
 @pytest.mark.parametrize(

@@ -8,13 +8,12 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha import results as reports
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.models.tenants.discovery import team_labels
 from pytest_k8sha.results import threshold
 from pytest_k8sha.results.exceptions import Rule, apply
 from pytest_k8sha.results.findings import offenders
-from pytest_k8sha.results.formats import exports
+from pytest_k8sha.results.formats import exports, json_export
 from pytest_k8sha.results.html.run_page import render
 from pytest_k8sha.results.merge import merge
 from pytest_k8sha.results.model import ReportModel
@@ -105,7 +104,7 @@ def test_no_output_names_another_team() -> None:
     )
     filtered = select(model, ["payments"])
     outputs = [
-        json.dumps(reports.as_json(filtered)),
+        json.dumps(json_export.as_json(filtered)),
         json.dumps(exports.as_sarif(filtered)),
         render(filtered),
     ]

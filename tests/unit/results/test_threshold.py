@@ -7,9 +7,10 @@ from typing import Any
 
 import pytest
 
+from pytest_k8sha.cli.options import FAIL_ON
 from pytest_k8sha.results.exceptions import Rule, apply
 from pytest_k8sha.results.model import ReportModel
-from pytest_k8sha.results.threshold import LEVELS, reasons
+from pytest_k8sha.results.threshold import reasons
 from tests.unit.results.test_exceptions import RULE
 from tests.unit.results.test_findings import NEW, WEB, failed, model_of
 from tests.unit.results.test_model import result
@@ -24,7 +25,7 @@ def ended(*results: dict[str, Any], **uids: str) -> ReportModel:
 
 def failing(model: ReportModel, earlier: ReportModel | None = None) -> list[str]:
     """The levels at which the run fails."""
-    return [level for level in LEVELS if reasons(model, level, earlier)]
+    return [level for level in FAIL_ON if reasons(model, level, earlier)]
 
 
 @pytest.mark.parametrize(
@@ -86,17 +87,19 @@ def test_an_accepted_finding_lets_pass_and_one_whose_exception_has_ended_fails()
         exceptions = apply(
             model, [Rule.model_validate({**RULE, "until": until})], today=date(2026, 12, 24)
         )
-        assert [level for level in LEVELS if reasons(model, level, earlier, exceptions)] == expected
+        assert [
+            level for level in FAIL_ON if reasons(model, level, earlier, exceptions)
+        ] == expected
 
 
 def test_a_run_that_proves_nothing_fails_at_every_level() -> None:
     """Everything open as in the run before, an end that is missing, a lost cluster, a failure that is no result."""
     nothing = ended(result("inconclusive", "B", severity="low"))
-    assert failing(nothing, nothing) == list(LEVELS)
+    assert failing(nothing, nothing) == list(FAIL_ON)
     for change in ("crashed", "interrupted"):
         model = ended(result("passed"))
         setattr(model.runs[0], change, True)
-        assert failing(model, ended(result("passed"))) == list(LEVELS)
+        assert failing(model, ended(result("passed"))) == list(FAIL_ON)
     for other in (1, None):
         model = ended(result("passed"))
         model.runs[0].other_failures = other

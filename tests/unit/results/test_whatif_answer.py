@@ -12,8 +12,8 @@ from pytest_k8sha.core.finding import Finding, Subject
 from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
-from pytest_k8sha.results import as_json
 from pytest_k8sha.results.exceptions import Rule, apply
+from pytest_k8sha.results.formats.json_export import as_json
 from pytest_k8sha.results.html.run_page import render
 from pytest_k8sha.results.ownership.teams import select
 from pytest_k8sha.results.rehearsals.answer import answers

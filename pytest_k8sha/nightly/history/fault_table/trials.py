@@ -14,7 +14,8 @@ from pytest_k8sha.results.tracking.coverage import WORKLOAD_KINDS, all_kept
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.catalogue.tags import FaultTrial
-    from pytest_k8sha.results.model import Finding, Result
+    from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.results.model import Result
 
 
 def evidence(

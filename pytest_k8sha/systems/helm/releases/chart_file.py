@@ -146,7 +146,7 @@ def _entries(document: documents.Document) -> list[tuple[str, str, str]]:
 def _document(path: Path) -> documents.Document:
     problems: list[FileProblem] = []
     text = text_files.read(path)
-    parsed = documents.parse(text, str(path), problems, scalars_as_text=True, duplicate_keys=True)
+    parsed = documents.parse(text, str(path), problems, scalars="text", duplicate_keys=True)
     if problems:
         raise FileProblems(problems)
 

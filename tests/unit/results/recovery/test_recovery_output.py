@@ -9,6 +9,7 @@ import pytest
 from pytest_k8sha import results as reports
 from pytest_k8sha.audits import sources
 from pytest_k8sha.core.model import ObjectRef, Verdict
+from pytest_k8sha.results.formats import json_export
 from pytest_k8sha.results.html import run_page
 from pytest_k8sha.results.ownership import teams
 from pytest_k8sha.results.recovery import text
@@ -45,7 +46,7 @@ def every_form(model):
         "\n".join(text.markdown(recovery_table(model))),
         run_page.render(model),
         run_page.render_summary(model),
-        json.dumps(reports.as_json(model)),
+        json.dumps(json_export.as_json(model)),
     ]
 
 
