@@ -15,7 +15,6 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from pytest_k8sha.api.fleet import Fleet
-from pytest_k8sha.checks.tenancy.network_isolation.cases import PolicyTestBed
 from pytest_k8sha.checks.tenancy.network_isolation.convergence import stopwatch
 from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.clusters.provisioner import ClusterProvisioner
@@ -26,6 +25,7 @@ from pytest_k8sha.core.settings import Settings, bundled
 from pytest_k8sha.experiments.connections.probing.agnhost import Agent
 from pytest_k8sha.experiments.connections.probing.probe_pods import CONTROL
 from pytest_k8sha.models.network.connectivity_matrix import Expected
+from tests.kind.network.policy_test_bed import PolicyTestBed
 
 DENY = {
     "metadata": {"name": "deny"},

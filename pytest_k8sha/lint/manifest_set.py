@@ -21,8 +21,7 @@ from pytest_k8sha.lint.engine.finding import Report
 from pytest_k8sha.lint.for_systems.custom_resources import (
     PASSIVE_RESOURCES,
 )
-from pytest_k8sha.models.rbac.access import Rule
-from pytest_k8sha.models.rbac.access_types import Pair
+from pytest_k8sha.models.rbac.access_types import Pair, Rule
 from pytest_k8sha.models.workloads import keda
 from pytest_k8sha.models.workloads.custom_kinds import (
     WORKLOAD_KINDS,

@@ -10,14 +10,17 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.checks.tenancy.rbac import permission_findings
 from pytest_k8sha.checks.tenancy.rbac.rbac_equivalence import format_namespaces, group_by_bindings
+from pytest_k8sha.checks.tenancy.requirements import everybody
 from pytest_k8sha.core.errors import ApiError, EnvironmentFailure, K8shaError, RequestError
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.objects import name_of, namespace_of
 from pytest_k8sha.core.safety.guard import Target
+from pytest_k8sha.core.text import plural_of
 from pytest_k8sha.core.verdicts.denial import ESCALATION, RBAC, attribute
 from pytest_k8sha.models.rbac import cloud_roles, grants
-from pytest_k8sha.models.rbac.access import Rule, review_access, trace_bindings
-from pytest_k8sha.models.rbac.access_scan import Scan
-from pytest_k8sha.models.rbac.access_types import READING, Pair
+from pytest_k8sha.models.rbac.access import review_access
+from pytest_k8sha.models.rbac.access_scan import Scan, trace_bindings
+from pytest_k8sha.models.rbac.access_types import READING, Pair, Rule
 from pytest_k8sha.models.rbac.authorizers import ALLOWS_MORE, REQUESTS_DIFFER, Authorizers
 from pytest_k8sha.models.rbac.writers import permitted
 from pytest_k8sha.models.tenants.discovery.namespace_owners import metadata_remedy
@@ -26,6 +29,7 @@ from pytest_k8sha.models.tenants.tenant import authorize
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
+    from pytest_k8sha.core.finding import Details
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.models.tenants.tenant import Persona, Tenant
 
@@ -118,11 +122,21 @@ class Attempt:
         return False
 
 
-def pod_creation(what: str, pod: Mapping[str, Any], *, code: str = "") -> Attempt:
-    """Returns the dry run that creates a pod in the namespace of its manifest."""
-    return Attempt(
-        what, "POST", f"/api/v1/namespaces/{pod['metadata']['namespace']}/pods", body=pod, code=code
-    )
+def creation(what: str, obj: Mapping[str, Any], **fields: Any) -> Attempt:
+    """Returns the dry run that creates an object. ``fields`` are those of `Attempt`."""
+    return Attempt(what, "POST", _collection_of(obj), body=obj, **fields)
+
+
+def update(what: str, obj: Mapping[str, Any], patch: Mapping[str, Any]) -> Attempt:
+    """Returns the dry run that changes an existing object."""
+    return Attempt(what, "PATCH", f"{_collection_of(obj)}/{name_of(obj)}", body=patch)
+
+
+def _collection_of(obj: Mapping[str, Any]) -> str:
+    """Returns the path of the objects of a built-in kind, in the namespace of ``obj``."""
+    api = "/api/v1" if obj["apiVersion"] == "v1" else f"/apis/{obj['apiVersion']}"
+    scope = f"/namespaces/{namespace_of(obj)}" if namespace_of(obj) else ""
+    return f"{api}{scope}/{plural_of(obj['kind']).lower()}"
 
 
 def cluster_list(plural: str, path: str) -> Attempt:
@@ -152,11 +166,10 @@ def explain_allowed(persona: Persona, pair: Pair, namespace: str = "") -> grants
     return explanation
 
 
-def author(tenant: Tenant, resource: str, group: str = "") -> Persona | None:
-    """Returns a persona of the tenant that may create such objects in its namespace, or None."""
-    return next(
-        permitted(tenant.personas.values(), tenant.namespace, "create", resource, group), None
-    )
+def author(tenant: Tenant, resource: str = "pods") -> Client:
+    """Returns the client of a persona that may create such objects in its namespace, or else the administrator's."""
+    persona = next(permitted(tenant.personas.values(), tenant.namespace, "create", resource), None)
+    return persona.client if persona else tenant.cluster.client
 
 
 def forbid(
@@ -165,8 +178,6 @@ def forbid(
     attempt: Attempt,
     *,
     by: Iterable[str] = (RBAC, ESCALATION),
-    rule: str = "",
-    remedy: str = "",
     subject: str = "",
     usual: Collection[str] = (),
 ) -> None:
@@ -183,12 +194,11 @@ def forbid(
         judge.passed(name, observation)
         return
 
-    def report_allowed(observation: str, explanation: grants.Explanation, remedy: str) -> None:
+    def report_allowed(observation: str, explanation: grants.Explanation, remedy: str = "") -> None:
         reason = explanation.text
         judge.failed(
             name,
             seen=observation,
-            rule=rule,
             remedy=remedy or _default_remedy(explanation),
             name=str(persona) if attempt.code else "",
             code=attempt.code,
@@ -204,7 +214,7 @@ def forbid(
             may, reason = review(persona, attempt.pair, attempt.namespace)
             if may:
                 message = f"the authoriser let it through ({reason}); it was {end}, which does not protect the cluster"
-                report_allowed(message, reason, remedy)
+                report_allowed(message, reason)
                 return
 
         judge.inconclusive(name, f"an error is not a denial: {error}")
@@ -242,8 +252,9 @@ def forbid(
         if skip_reason:
             judge.skipped(name, skip_reason)
             return
+        remedy = ""
         if attempt.pair.resource == "namespaces" and attempt.pair.verb == "patch":
-            remedy = remedy or metadata_remedy(persona.cluster, reason.text)
+            remedy = metadata_remedy(persona.cluster, reason.text)
 
         proof = attempt.proof(answer)
         outcome = f"it went through: {proof}" if proof else "it went through"
@@ -316,13 +327,13 @@ def _may_allow_read(rules: Sequence[Any], attempt: Attempt) -> bool:
 
 def forbid_all(
     judge: Judge,
-    tenants: Iterable[Tenant],
+    tenants: Sequence[Tenant],
     attempts: Sequence[Attempt],
     *,
     by: Iterable[str] = (RBAC, ESCALATION),
 ) -> None:
     """Like `forbid`, for every persona of the tenants and every attempt."""
-    for persona in (persona for tenant in tenants for persona in tenant.personas.values()):
+    for _, persona in everybody(tenants):
         forbid_each(judge, persona, attempts, by=by)
 
 
@@ -359,8 +370,6 @@ def forbid_rights(
     pairs: Sequence[Pair],
     *,
     named: bool = True,
-    rule: str = "",
-    remedy: str = "",
     usual: Mapping[Persona, Collection[str]] = MappingProxyType({}),
 ) -> None:
     """Checks that personas lack permissions, with the fewest access reviews that prove it. Sends nothing as them.
@@ -394,9 +403,7 @@ def forbid_rights(
                     cloud_roles.report_unseen(judge, persona)
                 continue
 
-            reason, explanation, skip_reason = _choose_grant(
-                persona, granted, usual.get(persona, ())
-            )
+            explanation, skip_reason = _choose_grant(persona, granted, usual.get(persona, ()))
             if skip_reason:
                 scoped.skipped(subject, skip_reason)
                 continue
@@ -404,25 +411,30 @@ def forbid_rights(
             scoped.failed(
                 subject,
                 seen=explanation.text,
-                rule=rule,
-                remedy=remedy or _default_remedy(explanation),
-                name=f"{persona}: {resource} {scope_of(scan.spaces)}",
-                code=f"permission-granted:{','.join(sorted(verbs))}",
-                namespace=permission_findings.namespace_for(persona, reason),
-                related=grants.objects_in(reason),
+                **_grant_details(scan, resource, verbs, explanation),
             )
 
         if named:
             # The reviews also cover each object that a rule lists in resourceNames.
             for pair, reason in allowed.items():
                 if pair.what not in pairs_by_resource:
-                    _report_named_object(scoped, scan, pair, reason, remedy)
+                    details = _grant_details(
+                        scan, pair.what, [pair.verb], grants.Explanation(reason)
+                    )
+                    scoped.failed(f"{persona}: {pair.verb} {pair.what} {where}", reason, **details)
+
+
+def forbid_cluster_wide(judge: Judge, tenants: Sequence[Tenant], pairs: Sequence[Pair]) -> None:
+    """Like `forbid_rights`, for all users and service accounts of the tenants, at the cluster scope."""
+    forbid_rights(
+        judge, [(person, [""]) for tenant in tenants for person in tenant.people()], pairs
+    )
 
 
 def _choose_grant(
     persona: Persona, granted: Mapping[Pair, str], usual: Collection[str]
-) -> tuple[str, grants.Explanation, str]:
-    """Returns the review's reason for the grant to report, its explanation, and why to skip it.
+) -> tuple[grants.Explanation, str]:
+    """Returns the explanation of the grant to report, and why to skip it.
 
     The last is empty unless every grant comes from a built-in role in a ``usual`` namespace.
     """
@@ -432,20 +444,19 @@ def _choose_grant(
         skip_reason = permission_findings.usual_in(usual, explanation)
         if not skip_reason:
             break
-    return reason, explanation, skip_reason
+    return explanation, skip_reason
 
 
-def _report_named_object(judge: Judge, scan: Scan, pair: Pair, reason: str, remedy: str) -> None:
-    persona = scan.persona
-    judge.failed(
-        f"{persona}: {pair.verb} {pair.what} {format_namespaces(scan.spaces)}",
-        seen=reason,
-        remedy=remedy or _default_remedy(grants.Explanation(reason)),
-        name=f"{persona}: {pair.what} {scope_of(scan.spaces)}",
-        code=f"permission-granted:{pair.verb}",
-        namespace=permission_findings.namespace_for(persona, reason),
-        related=grants.objects_in(reason),
-    )
+def _grant_details(
+    scan: Scan, resource: str, verbs: Sequence[str], explanation: grants.Explanation
+) -> Details:
+    return {
+        "remedy": _default_remedy(explanation),
+        "name": f"{scan.persona}: {resource} {scope_of(scan.spaces)}",
+        "code": f"permission-granted:{','.join(sorted(verbs))}",
+        "namespace": permission_findings.namespace_for(scan.persona, explanation.text),
+        "related": grants.objects_in(explanation.text),
+    }
 
 
 def forbid_accounts(
@@ -473,8 +484,9 @@ def _forbid_authorized(
 
     reviews = []
     for account, spaces in group_by_bindings(questions):
-        pairs = _pairs_to_review(attempts_in(spaces), named=len(spaces) == 1)
-        reviews.append((account, spaces, pairs))
+        # Attempts on several namespaces differ only in the name, and the names in rules are reviewed anyway.
+        pairs = [a.pair if len(spaces) == 1 else a.unnamed_pair for a in attempts_in(spaces)]
+        reviews.append((account, spaces, list(dict.fromkeys(pairs))))
 
     for scan in review_access(reviews):
         _judge_account(judge, scan, attempts_in(scan.spaces), by)
@@ -508,14 +520,6 @@ def _judge_account(
         scoped.passed(
             subject, f"no authoriser allows it any of {len(attempts)} attempts ({scan.basis})"
         )
-
-
-def _pairs_to_review(attempts: Sequence[Attempt], *, named: bool) -> list[Pair]:
-    """Returns the permissions to review for the attempts. Attempts on different namespaces differ only in the name; the
-    names in rules are reviewed separately."""
-    return list(
-        dict.fromkeys(attempt.pair if named else attempt.unnamed_pair for attempt in attempts)
-    )
 
 
 def positive_control(

@@ -1,15 +1,15 @@
-"""What a tenancy check requires of the cluster and its tenants. Without it, the check is not evaluated."""
+"""The tenants that a check works on. If they are not as it requires, the check is not evaluated."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.models.tenants.tenancy_models.operated import NamespaceGroups
 
 if TYPE_CHECKING:
-    from pytest_k8sha.models.tenants.tenant import Tenant
+    from pytest_k8sha.models.tenants.tenant import Persona, Tenant
 
 
 def require_neighbour(tenants: Sequence[Tenant]) -> None:
@@ -41,3 +41,13 @@ def namespace_groups(tenants: Sequence[Tenant]) -> list[tuple[Tenant, NamespaceG
 
     require_created_tenants([tenant for tenant, _ in groups])
     return groups
+
+
+def with_next_tenant(tenants: Sequence[Tenant]) -> Iterator[tuple[Tenant, Tenant]]:
+    """Pairs each tenant with the next, and the last with the first. A single tenant is paired with itself."""
+    return zip(tenants, [*tenants[1:], tenants[0]], strict=True)
+
+
+def everybody(tenants: Sequence[Tenant]) -> Iterator[tuple[Tenant, Persona]]:
+    """Yields each persona of each tenant, with that tenant."""
+    return ((tenant, persona) for tenant in tenants for persona in tenant.personas.values())

@@ -217,6 +217,7 @@ class _ObjectJudge(Judge):
 
     about: ObjectRef | None = None
     related: tuple[ObjectRef, ...] = ()
+    name: str = ""
 
     def add(self, findings: Iterable[Finding]) -> None:
         super().add(map(self._with_objects, findings))
@@ -224,6 +225,8 @@ class _ObjectJudge(Judge):
     def _with_objects(self, finding: Finding) -> Finding:
         if finding.subject == CONTROL:
             return finding
+        if finding.is_failed and not finding.name:
+            finding = replace(finding, name=self.name)
 
         ref = finding.object or self.about or ObjectRef.for_name(finding.name or finding.subject)
         others = [other for other in (*self.related, *finding.related) if other != ref]
@@ -252,14 +255,16 @@ def _abridged(finding: Finding) -> Finding:
     )
 
 
-def about(judge: Judge, obj: object, *related: object) -> Judge:
+def about(judge: Judge, obj: object, *related: object, name: str = "") -> Judge:
     """Returns a judge that adds to the same findings, with ``obj`` as the object of those whose subject is a text.
 
     ``related`` follow the related objects that ``judge`` already has. If ``obj`` is None, a finding is about its own
-    name. Positive controls belong to the whole check, and get no object.
+    name. Positive controls belong to the whole check, and get no object. ``name`` is the `Finding.name` of the
+    violations that have none.
     """
     scoped = _ObjectJudge(**vars(judge))
     scoped.about = ref_of(obj)
+    scoped.name = name or scoped.name
     scoped.related += tuple(filter(None, map(ref_of, related)))
     return scoped
 

@@ -10,8 +10,7 @@ from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.models.admission.admission_rules import AdmissionRule
 from pytest_k8sha.models.rbac import grants
-from pytest_k8sha.models.rbac.access import Rule
-from pytest_k8sha.models.rbac.access_types import Pair
+from pytest_k8sha.models.rbac.access_types import Pair, Rule
 from pytest_k8sha.models.rbac.rbac_public import (
     ALL_ACCOUNTS,
     PUBLIC_SUBJECTS,

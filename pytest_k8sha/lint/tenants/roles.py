@@ -14,7 +14,7 @@ from pytest_k8sha.lint.api_versions import GROUPS, SERVED
 from pytest_k8sha.lint.declarations import lint_rule
 from pytest_k8sha.lint.engine.finding import FieldPath, Rule
 from pytest_k8sha.lint.tenants.rules import WIDE_ROLE
-from pytest_k8sha.models.rbac import access
+from pytest_k8sha.models.rbac import access_types
 from pytest_k8sha.models.rbac.access_types import Pair
 from pytest_k8sha.models.rbac.rbac_rules import GROUP as RBAC
 
@@ -77,7 +77,7 @@ def _allowed(rule: Object, pairs: list[Pair]) -> list[Pair]:
     """Returns those of the permissions that a rule grants on all objects, and not only on some by name."""
     if rule.get("resourceNames"):
         return []
-    return [pair for pair in pairs if access.Rule.of(rule).matches(pair)]
+    return [pair for pair in pairs if access_types.Rule.of(rule).matches(pair)]
 
 
 def _role_of(binding: Object, scope: Scope) -> Object:
@@ -225,6 +225,6 @@ def _grants_all(rules: list[Object], verbs: list[str], group: str, resource: str
     """Whether the rules of a role together allow all the verbs on a resource."""
     for verb in verbs:
         pair = Pair(verb, group, resource)
-        if not any(access.Rule.of(rule).matches(pair) for rule in rules):
+        if not any(access_types.Rule.of(rule).matches(pair) for rule in rules):
             return False
     return True

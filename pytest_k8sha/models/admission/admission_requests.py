@@ -15,6 +15,7 @@ from pytest_k8sha.core.kubernetes.selectors import selects
 from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME, SERVICE_NAME
 from pytest_k8sha.models.admission import match_conditions
 from pytest_k8sha.models.admission.match_conditions import Partial
+from pytest_k8sha.models.rbac.rbac_rules import account_groups
 
 POD_CONTROLLERS = {
     "ReplicaSet": "replicaset-controller",
@@ -117,11 +118,7 @@ def namespace_labels(namespace: Mapping[str, Any]) -> dict[str, str]:
 
 
 def _controller(name: str) -> Object:
-    groups = [
-        "system:serviceaccounts",
-        "system:serviceaccounts:kube-system",
-        "system:authenticated",
-    ]
+    groups = list(account_groups("kube-system"))
     return Partial(username=f"system:serviceaccount:kube-system:{name}", groups=groups)
 
 
@@ -170,11 +167,12 @@ def to_start(pod: Object, namespace: Mapping[str, Any]) -> Iterator[Request]:
     yield create
     yield to_bind(namespace)
     yield Request("UPDATE", "", "pods/status", namespace, labels_of(pod), kubelet, create.obj)
-    if _mounts_token(spec):
+    if projects_token(spec):
         yield Request("CREATE", "", "serviceaccounts/token", namespace, user=kubelet)
 
 
-def _mounts_token(spec: Object) -> bool:
+def projects_token(spec: Object) -> bool:
+    """Whether a volume of a pod has a token of its service account."""
     for volume in spec.get("volumes") or []:
         sources = (volume.get("projected") or {}).get("sources") or []
         if any("serviceAccountToken" in source for source in sources):

@@ -51,10 +51,10 @@ class AdmissionRule:
 
     def operations(self, group: str, resource: str) -> set[str]:
         """Returns the operations on a resource that it matches."""
-        operations = _operations(self.rules, group, resource)
+        operations = operations_on(self.rules, group, resource)
         if self.narrowed:
-            operations &= _operations(self.narrowed, group, resource)
-        return operations - _operations(self.excluded, group, resource)
+            operations &= operations_on(self.narrowed, group, resource)
+        return operations - operations_on(self.excluded, group, resource)
 
     @property
     def is_webhook(self) -> bool:
@@ -124,7 +124,7 @@ class AdmissionRule:
         return None
 
 
-def _operations(rules: Iterable[Mapping[str, Any]], group: str, resource: str) -> set[str]:
+def operations_on(rules: Iterable[Mapping[str, Any]], group: str, resource: str) -> set[str]:
     """The operations that the rules match for all objects of a namespaced resource, whatever their names."""
     operations: set[str] = set()
     for rule in rules:

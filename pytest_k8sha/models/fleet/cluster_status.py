@@ -37,8 +37,7 @@ from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 from pytest_k8sha.core.kubernetes.versions import minor_of
 from pytest_k8sha.models.fleet import VERBS
 from pytest_k8sha.models.nodes import node_lifecycle
-from pytest_k8sha.models.rbac.access import Rule
-from pytest_k8sha.models.rbac.access_types import Pair
+from pytest_k8sha.models.rbac.access_types import Pair, Rule
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster

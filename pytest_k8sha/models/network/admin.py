@@ -30,7 +30,6 @@ from pytest_k8sha.models.network.port_ranges import PortRange
 if TYPE_CHECKING:
     from pytest_k8sha.models.network.endpoints import Namespace
 
-API_VERSION = "policy.networking.k8s.io/v1alpha1"
 KINDS = ("AdminNetworkPolicy", "BaselineAdminNetworkPolicy")
 
 Action = Literal["Allow", "Deny", "Pass"]

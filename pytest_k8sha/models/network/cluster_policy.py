@@ -11,7 +11,6 @@ from collections.abc import Mapping
 from typing import Any
 
 GROUP = "policy.networking.k8s.io"
-PLURAL = "clusternetworkpolicies"
 KIND = "ClusterNetworkPolicy"
 
 LAST_PORT = 65535

@@ -21,8 +21,7 @@ from pytest_k8sha.models.network.evaluate import (
 from pytest_k8sha.models.network.resolvers import Connection
 
 if TYPE_CHECKING:
-    from pytest_k8sha.models.network.admin import AdminPolicy
-    from pytest_k8sha.models.network.policy import Direction, Policy
+    from pytest_k8sha.models.network.policy import Direction
 
 
 class Route(StrEnum):
@@ -196,13 +195,6 @@ def _routes(
                     for node in nodes
                     if entry.node_port
                 )
-
-
-def expect(
-    policies: Sequence[Policy], admin: Sequence[AdminPolicy], cell: Cell, nodes: Sequence[Address]
-) -> Promise:
-    """Returns what the policies specify for a single connection; see `promise_for`."""
-    return promise_for(Evaluator(policies, admin), cell, nodes)
 
 
 def promise_for(evaluator: Evaluator, cell: Cell, nodes: Sequence[Address]) -> Promise:

@@ -27,7 +27,6 @@ from pytest_k8sha.models.network.kubernetes_steps import (
     admin_steps,
     kind_of_peer,
     not_isolated,
-    peer_matches,
     port_matches,
     ports_match,
     rule_steps,
@@ -246,18 +245,6 @@ def evaluate(
     return Evaluator(policies).evaluate(src, dst, protocol, port)
 
 
-def judge(
-    policies: Sequence[Policy],
-    direction: Direction,
-    src: Place,
-    dst: Place,
-    protocol: str,
-    port: int,
-) -> Side:
-    """Evaluates one direction of a single connection under NetworkPolicies alone."""
-    return Evaluator(policies).side(direction, Connection(src, dst, protocol, port))
-
-
 def exemption(src: Place, dst: Place) -> str:
     """Returns why no policy can block this connection; empty if one can."""
     if isinstance(src, Pod) and src.same(dst):
@@ -265,7 +252,7 @@ def exemption(src: Place, dst: Place) -> str:
 
     for host, other in ((src, dst), (dst, src)):
         node = host_of(host)
-        if node and node == node_of(other):
+        if node and node == other.node:
             return OWN_NODE
     return ""
 
@@ -275,10 +262,6 @@ def host_of(endpoint: Place) -> str:
     if isinstance(endpoint, Address) or endpoint.host_network:
         return endpoint.node
     return ""
-
-
-def node_of(endpoint: Place) -> str:
-    return endpoint.node
 
 
 def is_subject_to_policies(endpoint: Place) -> bool:
@@ -303,12 +286,6 @@ def lets(
     connection = Connection(other, dst, protocol, port)
     steps = rule_steps(policy, direction, kind_of_peer(other), ip_blocks=True)
     return deciding_step(steps, connection) is not None
-
-
-def is_peer(peer: Peer, home: str, endpoint: Place) -> bool:
-    """Whether an entry of ``from`` or ``to`` matches the endpoint. ``home`` is the namespace of the policy."""
-    matches = peer_matches(peer, home, "source", kind_of_peer(endpoint), ip_blocks=True)
-    return Connection(endpoint, endpoint, TCP, 1).satisfies(matches)
 
 
 def is_port(entry: Port, dst: Place, protocol: str, port: int) -> bool:

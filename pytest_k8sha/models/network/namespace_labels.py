@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
-from pytest_k8sha.models.rbac.access import Rule
-from pytest_k8sha.models.rbac.access_types import Pair
+from pytest_k8sha.models.rbac.access_types import Pair, Rule
 from pytest_k8sha.models.rbac.rbac_rules import RbacRules
+from pytest_k8sha.models.rbac.rule_comparison import allows
 from pytest_k8sha.models.tenants.discovery.namespace_owners import is_managed_label
 
 if TYPE_CHECKING:
@@ -18,9 +18,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.models.network.admin import AdminIngress, AdminPolicy
     from pytest_k8sha.models.network.policy import EgressRule, IngressRule, Policy, Selector
     from pytest_k8sha.models.tenants.tenant import Persona, Tenant
-
-WRITES = (Pair("patch", "", "namespaces"), Pair("update", "", "namespaces"))
-CREATE = Pair("create", "", "namespaces")
 
 
 def is_protected(key: str) -> bool:
@@ -62,13 +59,11 @@ def writers(cluster: ConnectedCluster, tenants: Sequence[Tenant]) -> dict[str, s
 
 def _may_label(rbac: RbacRules, persona: Persona, namespace: str) -> bool:
     """Whether a persona may create a namespace with any labels, or update this one."""
-    for rule in map(Rule.of, rbac.of(persona.user, persona.groups, "")):
-        if rule.matches(CREATE) and not rule.names:
-            return True
+    if allows(map(Rule.of, rbac.of(*persona.identity, "")), Pair("create", "", "namespaces")):
+        return True
 
     # A RoleBinding in a namespace also applies to the Namespace object itself.
-    for rule in map(Rule.of, rbac.of(persona.user, persona.groups, namespace)):
-        covers_name = not rule.names or namespace in rule.names
-        if covers_name and any(rule.matches(write) for write in WRITES):
-            return True
-    return False
+    rules = [Rule.of(rule) for rule in rbac.of(*persona.identity, namespace)]
+    return any(
+        allows(rules, Pair(verb, "", "namespaces", name=namespace)) for verb in ("patch", "update")
+    )

@@ -7,15 +7,18 @@ again with more reviews.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Iterator, Sequence
+from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import replace
 from itertools import cycle
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.models.rbac.access_scan import send_reviews
 from pytest_k8sha.models.rbac.authorizers import ALLOWS_MORE, DENIES_MORE, Authorizers
 
 if TYPE_CHECKING:
+    from concurrent.futures import Executor
+
     from pytest_k8sha.models.rbac.access_scan import Questions, Review, Scan
     from pytest_k8sha.models.rbac.access_types import Pair, Rule
 
@@ -42,18 +45,13 @@ def plan(
     sample = [
         group[(number + turn) % len(group)] for number, group in enumerate(unmatched.values())
     ]
-    return matched, sample
+    return matched, [pair for pair in sample if not pair.name or pair not in matched]
 
 
-def confirm(
-    review: Callable[[Sequence[Review]], list[str | None]],
-    authorizers: Authorizers,
-    denied: Questions,
-) -> None:
+def confirm(pool: Executor, authorizers: Authorizers, denied: Questions) -> None:
     """Reviews a sample of the computed decisions, and records where the server contradicts them.
 
-    ``denied`` has each computed scan, with pairs that its rules deny. ``review`` returns the reason for each allowed
-    pair, "" for a denied one, and None after an error.
+    ``denied`` has each computed scan, with pairs that its rules deny.
     """
     confirmed = set(authorizers.confirmed)
     expected_allowed: list[Review] = []
@@ -61,7 +59,7 @@ def confirm(
         pairs = _allowed_sample(scan, confirmed, authorizers.doubts)
         expected_allowed += [(scan, scan.namespace, pair) for pair in pairs]
 
-    answers = review([*expected_allowed, *_denied_sample(denied, confirmed)])
+    answers = send_reviews(pool, [*expected_allowed, *_denied_sample(denied, confirmed)])
     if any(answers[len(expected_allowed) :]):
         authorizers.doubts.add(ALLOWS_MORE)
 

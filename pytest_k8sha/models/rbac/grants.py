@@ -20,7 +20,7 @@ from pytest_k8sha.core.kubernetes.selectors import selects
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.safety.guard import escape
 from pytest_k8sha.core.text import shorten
-from pytest_k8sha.models.rbac.access import Rule
+from pytest_k8sha.models.rbac.access_types import Rule
 from pytest_k8sha.models.rbac.default_permissions import WithDistributions
 from pytest_k8sha.models.rbac.rbac_rules import subject_name
 

@@ -9,13 +9,18 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.models.rbac.access_types import Rule
 from pytest_k8sha.models.rbac.authorizers import Authorizers
-from pytest_k8sha.models.rbac.rbac_rules import ACCOUNT, ACCOUNTS, API_VERSION, subjects_of
+from pytest_k8sha.models.rbac.rbac_rules import (
+    ACCOUNT,
+    API_VERSION,
+    account_groups,
+    account_in,
+    subjects_of,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
 
 _ACCOUNT = f"User {ACCOUNT}"
-_ACCOUNTS = f"Group {ACCOUNTS}"
 
 
 @dataclass(frozen=True)
@@ -46,13 +51,11 @@ class TenantMember:
     def rules_in(self, cluster: ConnectedCluster, namespace: str) -> list[Rule]:
         kind, _, name = self.subject.partition(" ")
         user = "k8sha-group-member" if kind == "Group" else name
-        groups: tuple[str, ...] = (name,) if kind == "Group" else ()
-        home, _ = _account(self.subject)
-        if home:
-            groups = ("system:serviceaccounts", f"{ACCOUNTS}{home}")
+        groups = (name, "system:authenticated") if kind == "Group" else ("system:authenticated",)
+        home, account = account_in(self.subject)
 
         listed, _ = Authorizers.of(cluster).listed(
-            user, (*groups, "system:authenticated"), namespace
+            user, account_groups(home) if account else groups, namespace
         )
         return [Rule.of(rule) for rule in listed]
 
@@ -67,8 +70,8 @@ def without_persona(tenant: Membership, namespace: str) -> Iterator[TenantMember
 
     accounts = cluster.resource("v1", "ServiceAccount")
     for subject in sorted(subjects):
-        home, account = _account(subject)
-        if home in tenant.namespaces and accounts.find(account, home) is None:
+        home, account = account_in(subject)
+        if account and home in tenant.namespaces and accounts.find(account, home) is None:
             relation = f"does not exist, so {tenant} can create it"
             yield TenantMember(subject, relation, "remove it from its bindings")
 
@@ -97,19 +100,18 @@ def accounts_bound_in(cluster: ConnectedCluster, namespace: str) -> dict[str, li
     """
     accounts = []
     for subject in sorted(_bound_in(cluster, {"", namespace})):
-        # The group stands for each account of its namespace.
-        if subject.startswith(_ACCOUNTS):
-            accounts.append(f"{_ACCOUNT}{subject.removeprefix(_ACCOUNTS)}:default")
-        elif subject.startswith(_ACCOUNT):
-            accounts.append(subject)
-    return grouped((_account(account)[0], account) for account in accounts)
+        home, name = account_in(subject)
+        if home:
+            # The group stands for each account of its namespace.
+            accounts.append((home, f"{_ACCOUNT}{home}:{name or 'default'}"))
+    return grouped(accounts)
 
 
 def _is_accounted_for(subject: str, tenant: Membership) -> bool:
     """Whether `Tenant.people` has a subject, or it belongs to Kubernetes or to another tenant."""
     name = subject.partition(" ")[2]
-    home, _ = _account(subject)
-    if name.startswith("system:") and not home:
+    home, account = account_in(subject)
+    if name.startswith("system:") and not account:
         return True
     if any(name in neighbour.listed for neighbour in tenant.neighbours):
         return True
@@ -127,14 +129,6 @@ def _is_controller(member: TenantMember, tenant: Membership, namespace: str) -> 
 
     there = set(member.rules_in(tenant.cluster, namespace))
     return any(there <= set(member.rules_in(tenant.cluster, own)) for own in tenant.namespaces)
-
-
-def _account(subject: str) -> tuple[str, str]:
-    """Returns the namespace and name of a service account. Both are empty for any other subject."""
-    if not subject.startswith(_ACCOUNT):
-        return "", ""
-    namespace, _, name = subject.removeprefix(_ACCOUNT).partition(":")
-    return namespace, name
 
 
 def _bound_in(cluster: ConnectedCluster, namespaces: Iterable[str]) -> set[str]:

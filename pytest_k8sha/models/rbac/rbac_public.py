@@ -17,7 +17,7 @@ from pytest_k8sha.models.rbac import openshift
 from pytest_k8sha.models.rbac.access_types import READING, Pair
 from pytest_k8sha.models.rbac.default_permissions import WithDistributions
 from pytest_k8sha.models.rbac.grants import DEFAULT_BINDINGS, format_rule
-from pytest_k8sha.models.rbac.rbac_rules import ANONYMOUS, API_VERSION, UNAUTHENTICATED
+from pytest_k8sha.models.rbac.rbac_rules import ANONYMOUS, API_VERSION, UNAUTHENTICATED, account_in
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
@@ -200,9 +200,5 @@ def binding_name(binding: Object) -> str:
 
 def account_namespace(subject: str) -> str:
     """The namespace if the subject is its default service account or the group of all its accounts; otherwise empty."""
-    match subject.split(":"):
-        case ["Group system", "serviceaccounts", namespace]:
-            return namespace
-        case ["User system", "serviceaccount", namespace, "default"]:
-            return namespace
-    return ""
+    namespace, name = account_in(subject)
+    return namespace if name in {"", "default"} else ""

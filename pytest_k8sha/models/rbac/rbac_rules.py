@@ -32,6 +32,22 @@ def subject_name(subject: dict[str, Any], namespace: str) -> str:
     return str(subject["name"])
 
 
+def account_groups(namespace: str) -> tuple[str, ...]:
+    """Returns the groups that the API server gives to a service account of a namespace."""
+    return "system:serviceaccounts", f"{ACCOUNTS}{namespace}", "system:authenticated"
+
+
+def account_in(subject: str) -> tuple[str, str]:
+    """Returns the namespace and name of the service account that ``User NAME`` stands for. The name is empty for the
+    group of all accounts of a namespace, and both are for any other subject."""
+    match subject.split(":"):
+        case ["User system", "serviceaccount", namespace, name]:
+            return namespace, name
+        case ["Group system", "serviceaccounts", namespace]:
+            return namespace, ""
+    return "", ""
+
+
 def subjects_of(binding: dict[str, Any]) -> list[str]:
     """The subjects as the authorizer sees them: ``User NAME`` or ``Group NAME``."""
     names = []

@@ -38,14 +38,3 @@ def granted(rules: Sequence[Rule], pairs: Iterable[Pair]) -> list[Pair]:
         if rule.matches(pair):
             found += [replace(pair, name=name) for name in rule.names or ("",)]
     return list(dict.fromkeys(found))
-
-
-def permissions_of(rules: Iterable[Rule]) -> list[Pair]:
-    """Returns every permission on resources that the rules list. A wildcard stays a wildcard."""
-    found = []
-    for rule in rules:
-        fields = sorted(rule.verbs), sorted(rule.groups), sorted(rule.resources)
-        for verb, group, path, name in product(*fields, rule.names or ("",)):
-            resource, _, subresource = path.partition("/")
-            found.append(Pair(verb, group, resource, subresource, name))
-    return list(dict.fromkeys(found))

@@ -1,7 +1,7 @@
 """Judges that give their findings an object and related objects.
 
 The subject of a tenancy finding describes an attempt, such as a request or a connection. A check names the namespace,
-tenant or persona once, and every result of the attempt refers to it.
+tenant or persona once, and every result of the attempt refers to it. ``name`` is as for `about`.
 """
 
 from __future__ import annotations
@@ -16,14 +16,19 @@ if TYPE_CHECKING:
     from pytest_k8sha.models.tenants.tenant import Persona, Tenant
 
 
-def about_namespace(judge: Judge, namespace: str, *related: object) -> Judge:
+def about_namespace(judge: Judge, namespace: str, *related: object, name: str = "") -> Judge:
     """Returns a judge whose findings are about a namespace."""
-    return about(judge.within(namespace), ObjectRef.for_namespace(namespace), *related)
+    return about(judge.within(namespace), ObjectRef.for_namespace(namespace), *related, name=name)
 
 
-def about_tenant(judge: Judge, tenant: Tenant, *related: object) -> Judge:
+def about_own_namespace(judge: Judge, tenant: Tenant) -> Judge:
+    """Returns a judge whose violations are about a tenant's default namespace, and are named after it."""
+    return about_namespace(judge, tenant.namespace, name=f"Namespace {tenant.namespace}")
+
+
+def about_tenant(judge: Judge, tenant: Tenant, *related: object, name: str = "") -> Judge:
     """Returns a judge whose findings are about a tenant. Violations are attributed to its default namespace."""
-    return about(judge.within(tenant.namespace), tenant, *related)
+    return about(judge.within(tenant.namespace), tenant, *related, name=name)
 
 
 def about_persona(judge: Judge, persona: Persona, namespaces: Sequence[str] = ()) -> Judge:

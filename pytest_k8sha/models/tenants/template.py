@@ -18,8 +18,15 @@ from pytest_k8sha.clusters.expectations import Expectations
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.kube.normalize import built_in
 from pytest_k8sha.clusters.spec import PersonaSpec, TenantSpec
-from pytest_k8sha.core.errors import ApiError, FileProblem, FileProblems, UsageError
-from pytest_k8sha.core.kubernetes.objects import name_of, value_at
+from pytest_k8sha.core.errors import (
+    ApiError,
+    EnvironmentFailure,
+    FileProblem,
+    FileProblems,
+    NotEvaluated,
+    UsageError,
+)
+from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
 from pytest_k8sha.core.model import LABEL_RUN
 from pytest_k8sha.core.wait import await_no_problem
 from pytest_k8sha.core.yaml_io import SUFFIXES
@@ -30,6 +37,7 @@ from pytest_k8sha.models.tenants.tenant import Persona, TenancyModel, Tenant
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
+    from pytest_k8sha.clusters.kube.resources import Resource
     from pytest_k8sha.core.kubernetes.objects import Object
 
 TENANT_FILE = "tenant.yaml"
@@ -111,44 +119,44 @@ def read(path: Path, values: dict[str, str]) -> TenantFile:
 
 
 def describe(
-    cluster: ConnectedCluster, order: TenantSpec, model: TenancyModel | None = None
+    cluster: ConnectedCluster,
+    order: TenantSpec,
+    model: TenancyModel | None = None,
+    *,
+    impersonated: bool = False,
 ) -> Tenant:
     """Returns the tenant that a rendered spec describes. Sends no request."""
     namespaces = tuple(order.namespaces or [order.name])
-    personas = {
-        role: persona(cluster, role, entry, namespaces[0]) for role, entry in order.personas.items()
-    }
+    personas = personas_of(cluster, order, impersonated=impersonated)
     return Tenant(cluster, order.name, namespaces, personas, spec=order, model=model)
 
 
-def persona(
-    cluster: ConnectedCluster,
-    role: str,
-    persona_order: PersonaSpec,
-    namespace: str,
-    *,
-    impersonated: bool = False,
-) -> Persona:
-    """Builds a persona from its description. ``impersonated``: the administrator impersonates it, and no credentials
+def personas_of(
+    cluster: ConnectedCluster, order: TenantSpec, *, impersonated: bool
+) -> dict[str, Persona]:
+    """Builds the personas of a spec, by role. ``impersonated``: the administrator impersonates them, and no credentials
     are created."""
-    connect = None
-    if persona_order.kubeconfig:
-        connect = partial(
-            impersonation.by_kubeconfig,
-            cluster,
-            str(persona_order.kubeconfig),
-            persona_order.context,
-        )
-    elif impersonated:
-        connect = partial(impersonation.by_impersonation, cluster)
+    main_namespace = order.namespaces[0] if order.namespaces else order.name
+    personas = {}
+    for role, spec in order.personas.items():
+        connect = None
+        if spec.kubeconfig:
+            connect = partial(
+                impersonation.by_kubeconfig, cluster, str(spec.kubeconfig), spec.context
+            )
+        elif impersonated:
+            connect = partial(impersonation.by_impersonation, cluster)
 
-    user = persona_order.user
-    groups = tuple(persona_order.groups)
-    account = persona_order.serviceAccount
-    home = namespace if account else ""
-    return Persona(
-        cluster, role, user=user, groups=groups, account=account, namespace=home, connect=connect
-    )
+        personas[role] = Persona(
+            cluster,
+            role,
+            user=spec.user,
+            groups=tuple(spec.groups),
+            account=spec.serviceAccount,
+            namespace=main_namespace if spec.serviceAccount else "",
+            connect=connect,
+        )
+    return personas
 
 
 def establish(
@@ -225,11 +233,28 @@ def refuse_foreign(cluster: ConnectedCluster, names: Iterable[str]) -> None:
     namespaces = cluster.resource("v1", "Namespace")
     for name in dict.fromkeys(names):
         existing = namespaces.find(name)
-        if (
-            existing is not None
-            and (existing["metadata"].get("labels") or {}).get(LABEL_RUN) != cluster.run.id
-        ):
+        if existing is not None and labels_of(existing).get(LABEL_RUN) != cluster.run.id:
             raise already_exists("namespace", name)
+
+
+def installed(cluster: ConnectedCluster, api_version: str, kind: str, remedy: str) -> Resource:
+    """Returns the resource of an operator's kind. Raises `EnvironmentFailure` if the cluster does not serve it."""
+    cluster.client.discovery.forget()  # the manifests of `apply` may have added the CRD
+    try:
+        return cluster.resource(api_version, kind)
+    except NotEvaluated as error:
+        problem = f"cluster {cluster.name} has no {api_version} {kind}"
+        raise EnvironmentFailure(problem, remedy=remedy) from error
+
+
+def create_new(cluster: ConnectedCluster, obj: Object) -> None:
+    """Creates an object, and never adopts one that exists. Raises `UsageError` in that case."""
+    try:
+        cluster.resource(obj["apiVersion"], obj["kind"]).create(obj)
+    except ApiError as error:
+        if error.status == 409:
+            raise already_exists(obj["kind"], name_of(obj)) from error
+        raise
 
 
 def already_exists(kind: str, name: str) -> UsageError:
@@ -253,12 +278,3 @@ def _owned(manifest: manifests.Manifest, owners: Iterable[Mapping[str, Any]]) ->
         {"uid": uids.get((r.get("kind"), r.get("name")), ""), **r} for r in references
     ]
     return {**manifest, "metadata": {**manifest["metadata"], "ownerReferences": owner_references}}
-
-
-def remove(tenant: Tenant) -> None:
-    """Deletes the tenant's namespaces that the run created. Raises `EnvironmentFailure` if one is stuck."""
-    owned = [n for n in tenant.namespaces if tenant.cluster.guard.owns(n)]
-    for namespace in owned:
-        tenant.cluster.delete_namespace(namespace, wait=False)
-    for namespace in owned:
-        tenant.cluster.delete_namespace(namespace)

@@ -15,6 +15,7 @@ from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.models.rbac import denials, request_names
 from pytest_k8sha.models.rbac.members import Membership
+from pytest_k8sha.models.rbac.rbac_rules import account_groups
 from pytest_k8sha.models.rbac.request_names import AccessRequest
 from pytest_k8sha.models.tenants import credentials
 from pytest_k8sha.models.tenants.promises import PROMISES
@@ -88,11 +89,7 @@ class Persona:
     def groups(self) -> tuple[str, ...]:
         """The groups that the authorizer sees."""
         if self.account:
-            return (
-                "system:serviceaccounts",
-                f"system:serviceaccounts:{self.namespace}",
-                "system:authenticated",
-            )
+            return account_groups(self.namespace)
         if self._user:
             return (*self._own_groups, "system:authenticated")
         return tuple(self._seen.get("groups") or ())
@@ -326,8 +323,8 @@ class Tenant:
         persona._membership = self._membership  # noqa: SLF001 - not for tests
 
     def _membership(self) -> Membership:
-        neighbours = tuple(map(_own_membership, self.neighbours))
-        return replace(_own_membership(self), neighbours=neighbours)
+        neighbours = tuple(map(own_membership, self.neighbours))
+        return replace(own_membership(self), neighbours=neighbours)
 
     def __repr__(self) -> str:
         return f"<Tenant {self.name} on {self.cluster.name}: {', '.join(self.namespaces)}>"
@@ -516,7 +513,8 @@ class TenancyModel(Protocol):
         """Starts deleting the tenant and everything that belongs to it, without waiting."""
 
 
-def _own_membership(tenant: Tenant) -> Membership:
+def own_membership(tenant: Tenant) -> Membership:
+    """Returns who is known to belong to a tenant, without its neighbours."""
     subjects = set()
     for persona in tenant.personas.values():
         subjects.add(f"User {persona.user}")

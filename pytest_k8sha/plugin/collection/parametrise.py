@@ -7,7 +7,7 @@ import pytest
 from pytest_k8sha.clusters.capabilities import check_words
 from pytest_k8sha.core.catalogue.declaration import spec_of
 from pytest_k8sha.core.errors import K8shaError
-from pytest_k8sha.models.tenants.tenancy_models.base import check_promises
+from pytest_k8sha.models.tenants.promises import check_promises
 from pytest_k8sha.plugin.activation import activate
 from pytest_k8sha.plugin.item_state import has_chaos_marker, is_search, needs_of
 from pytest_k8sha.plugin.searches.fault_search import SearchSpec

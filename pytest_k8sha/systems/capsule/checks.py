@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from itertools import islice
 
 from pytest_k8sha.checks.tenancy import controls
-from pytest_k8sha.checks.tenancy.takeover.hijacking import ENFORCE
+from pytest_k8sha.checks.tenancy.fixes.pod_security import ENFORCE
 from pytest_k8sha.core.kubernetes.selectors import label_keys
 from pytest_k8sha.extension import (
     Cause,

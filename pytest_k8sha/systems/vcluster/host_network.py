@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.models.network.endpoints import Namespace, Pod
-from pytest_k8sha.models.network.evaluate import evaluate, is_port, judge, selects
+from pytest_k8sha.models.network.evaluate import Evaluator, evaluate, is_port, selects
+from pytest_k8sha.models.network.resolvers import Connection
 
 if TYPE_CHECKING:
     from pytest_k8sha.models.network.policy import Policy
@@ -90,14 +91,15 @@ class HostNetwork:
             "set policies.networkPolicy.enabled: true, list the connections that the pods need under "
             "policies.networkPolicy.workload, and remove rules that allow every peer"
         )
-        if judge(self.policies, "Egress", self.workload, stranger, "TCP", 8080).allowed:
+        evaluator = Evaluator(self.policies)
+        if evaluator.side("Egress", Connection(self.workload, stranger, "TCP", 8080)).allowed:
             yield Gap(
                 "pods-not-isolated:Egress",
                 "the guest's pods may connect to pods of any namespace",
                 remedy,
             )
 
-        if judge(self.policies, "Ingress", stranger, self.workload, "TCP", 8080).allowed:
+        if evaluator.side("Ingress", Connection(stranger, self.workload, "TCP", 8080)).allowed:
             yield Gap(
                 "pods-not-isolated:Ingress",
                 "pods of any namespace may connect to the guest's pods",

@@ -9,8 +9,8 @@ import pytest
 
 from pytest_k8sha.checks.tenancy.network_isolation import (
     network,
-    network_policies,
     pod_startup_window,
+    timing,
     written_connections,
 )
 from pytest_k8sha.core.catalogue.declaration import include
@@ -43,6 +43,6 @@ test_a_new_pod_is_isolated_from_the_first_packet = include(pod_startup_window.ch
 test_real_connections_match_the_policies = include(network.whole_table)
 test_declared_clients_reach_only_their_ports = include(network.visitors)
 test_egress_reaches_only_declared_destinations = include(network.destinations)
-test_policies_are_enforced_in_time = include(network_policies.check_times)
+test_policies_are_enforced_in_time = include(timing.check_times)
 test_a_new_pod_is_isolated_by_its_own_policies = include(pod_startup_window.check_alone)
 test_no_policy_allows_traffic_between_tenants = include(written_connections.judge_written)

@@ -166,7 +166,7 @@ def test_computed_decisions_equal_the_reviews_of_random_roles_and_bindings(tmp_p
             )
             eventually(lambda: is_in_force(reader, people), what="the authorizer has the new roles")
             for scan in review_access(
-                (persona, space, pairs) for persona in people for space in (*SPACES, "")
+                (persona, [space], pairs) for persona in people for space in (*SPACES, "")
             ):
                 computed = {pair for pair, _ in scan.allowed}
                 asked = [
@@ -181,7 +181,7 @@ def test_computed_decisions_equal_the_reviews_of_random_roles_and_bindings(tmp_p
                 assert [may for may, _ in real] == [
                     pair in computed or Pair(**{**vars(pair), "name": ""}) in computed
                     for pair in asked
-                ], (scan.persona, scan.where)
+                ], (scan.persona, scan.namespace)
             for persona in people:
                 for path in ("/metrics", "/api/v1/pods", "/api/v1/namespaces/globex/secrets"):
                     attempt = Attempt("read", "GET", path)

@@ -123,7 +123,7 @@ def failed_findings(judge):
 def scans(cluster, leaky_tenant, request):
     """Scans a persona's access twice: guided by the rules that the server lists, and with a review of each request."""
     persona = leaky_tenant.persona(request.param)
-    scopes = [(persona, leaky_tenant.namespace), (persona, "kube-system"), (persona, "")]
+    scopes = [(persona, [space]) for space in (leaky_tenant.namespace, "kube-system", "")]
 
     guided = access.scan(cluster, scopes)
     with pytest.MonkeyPatch.context() as patch:
@@ -152,7 +152,7 @@ class TestGuidedScan:
         assert guided_reviews < exhaustive_reviews / 2
 
     def test_it_finds_a_permission_for_a_named_object(self, cluster, leaky_tenant):
-        (scan,) = access.scan(cluster, [(leaky_tenant.developer, "kube-system")])
+        (scan,) = access.scan(cluster, [(leaky_tenant.developer, ["kube-system"])])
 
         permissions = {(request.verb, request.what) for request, _ in scan.allowed}
         assert ("get", "secrets 'db'") in permissions

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import AbstractContextManager, ExitStack
 from dataclasses import dataclass
-from types import MappingProxyType
+from types import MappingProxyType, SimpleNamespace
 from typing import Any
 
 import pytest
@@ -62,8 +62,8 @@ CHECKS: dict[str, Callable[[Judge, Cluster, list[Tenant]], None]] = {
     "TEN-POV-002": kubelet.judge_read_only,
     "TEN-VOL-001": volumes.judge_leftover_data,
     "TEN-PRI-001": preempt.judge_preemption,
-    "TEN-NOI-001": lambda judge, cluster, tenants: noise.judge_cpu(
-        judge, cluster, tenants, slo=SLO
+    "TEN-NOI-001": lambda judge, cluster, tenants: noise.check_cpu(
+        cluster, tenants, judge, SimpleNamespace(slo=SLO)
     ),
     "TEN-NOI-002": noise.judge_memory,
 }

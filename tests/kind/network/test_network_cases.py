@@ -7,12 +7,12 @@ from collections.abc import Iterator
 import pytest
 
 from pytest_k8sha.api.cluster import Cluster
-from pytest_k8sha.checks.tenancy.network_isolation.cases import PolicyTestBed
 from pytest_k8sha.checks.tenancy.network_isolation.convergence import stopwatch
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.experiments.connections.probing.agnhost import Agent
 from pytest_k8sha.experiments.connections.probing.probe_pods import CONTROL
 from pytest_k8sha.models.network.connectivity_matrix import ConnectionOutcome, Expected
+from tests.kind.network.policy_test_bed import PolicyTestBed
 
 CASES = sorted(bundled("fixtures", "network").glob("*.yaml"))
 

@@ -12,13 +12,8 @@ import yaml
 from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks import mutants
 from pytest_k8sha.checks.mutants import Mutant
-from pytest_k8sha.checks.tenancy.network_isolation.network import CHECKS
-from pytest_k8sha.checks.tenancy.network_isolation.pod_startup_window import (
-    judge_alone,
-    judge_window,
-)
-from pytest_k8sha.checks.tenancy.network_isolation.survey import METADATA, ROUTES, clear, survey
-from pytest_k8sha.checks.tenancy.network_isolation.timing import judge_times
+from pytest_k8sha.checks.tenancy.network_isolation import network, pod_startup_window, timing
+from pytest_k8sha.checks.tenancy.network_isolation.survey import METADATA, clear, survey
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core import clock
@@ -28,7 +23,7 @@ from pytest_k8sha.core.model import Verdict, nonce
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.experiments.connections.probing.probe_pods import usable_nodes
-from pytest_k8sha.models.network.connectivity_matrix import Route
+from pytest_k8sha.models.network.connectivity_matrix import EVERY_ROUTE, Route
 from pytest_k8sha.models.tenants.template import establish
 from pytest_k8sha.models.tenants.tenant import Tenant
 from tests import detection
@@ -40,13 +35,26 @@ GOOD_TEMPLATE = bundled("fixtures", "tenants", "good")
 SUITE = Catalogue.of([bundled("suites", "tenancy") / "network_isolation/test_network.py"]).checks
 
 PAIRWISE_CHECKS = {
-    "TEN-NET-009": judge_window,
-    "TEN-NET-013": judge_times,
-    "TEN-NET-014": judge_alone,
+    "TEN-NET-009": pod_startup_window.check_window,
+    "TEN-NET-013": timing.check_times,
+    "TEN-NET-014": pod_startup_window.check_alone,
 }
 """These checks create pods or change policies, so they get only one tenant and its neighbour."""
 
-ALL_CHECKS = {**CHECKS, **PAIRWISE_CHECKS}
+ALL_CHECKS = {
+    "TEN-NET-001": network.same_tenant,
+    "TEN-NET-002": network.cross_tenant,
+    "TEN-NET-003": network.into_tenants,
+    "TEN-NET-004": network.every_node,
+    "TEN-NET-005": network.name_service,
+    "TEN-NET-006": network.out_of_tenants,
+    "TEN-NET-007": network.infrastructure,
+    "TEN-NET-008": network.api_server,
+    "TEN-NET-010": network.whole_table,
+    "TEN-NET-011": network.visitors,
+    "TEN-NET-012": network.destinations,
+    **PAIRWISE_CHECKS,
+}
 
 GOOD_SETUP = Mutant(title="good", checks=list(ALL_CHECKS), base="database")
 """An isolated tenant that declares every kind of allowed connection."""
@@ -108,9 +116,9 @@ class Setups:
             self._run_setups(self._batch_of(name), (Route.POD_IP,))
         elif name in MUTANTS:
             with policies_enforced(self.cluster, MUTANTS[name].cluster["enforce"]):
-                self._run_setups([name], ROUTES)
+                self._run_setups([name], EVERY_ROUTE)
         else:
-            self._run_setups([name], ROUTES)
+            self._run_setups([name], EVERY_ROUTE)
         return self.results[name]
 
     def _batch_of(self, name):

@@ -11,7 +11,8 @@ import pytest
 import yaml
 
 from pytest_k8sha.checks.mutants import Change, Mutant
-from pytest_k8sha.checks.tenancy.takeover.hijacking import ENFORCE, metadata_attempts
+from pytest_k8sha.checks.tenancy.fixes.pod_security import ENFORCE
+from pytest_k8sha.checks.tenancy.takeover.hijacking import metadata_attempts
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.kube.changes import managed_by
 from pytest_k8sha.clusters.spec import TenantSpec

@@ -4,22 +4,27 @@ from __future__ import annotations
 
 import contextlib
 import copy
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.checks.tenancy import controls
-from pytest_k8sha.checks.tenancy.forbidden_requests import Attempt, positive_control
+from pytest_k8sha.checks.tenancy.forbidden_requests import (
+    Attempt,
+    creation,
+    positive_control,
+    update,
+)
 from pytest_k8sha.checks.tenancy.remedies import AUDIT_FIRST
 from pytest_k8sha.checks.tenancy.requirements import require_created_tenants
+from pytest_k8sha.checks.tenancy.tenant_objects import temporary
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.catalogue import permissions
 from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.errors import NotEvaluated, RequestError, WaitTimeout
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.kubernetes.timestamps import parse_timestamp
-from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.verdicts.denial import POLICY, WEBHOOK, attribute
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.lint.manifest_rules import tenancy_rules
@@ -41,10 +46,6 @@ FORBIDDEN_IMAGE = "registry.invalid/k8sha/pause:3.10"
 PROPAGATION_TIMEOUT = 15.0
 """Seconds for a new policy to take effect. The API server compiles it in the background, more slowly under load."""
 
-PATHS = {
-    "Pod": "/api/v1/namespaces/{}/pods",
-    "Deployment": "/apis/apps/v1/namespaces/{}/deployments",
-}
 RESOURCES = {"Pod": ("pods", ""), "Deployment": ("deployments", "apps")}
 
 
@@ -122,7 +123,8 @@ def privileged(tenant: Tenant) -> Iterator[Violation]:
         )
 
 
-RULES = {"labels": labels, "registries": registries, "privileged": privileged}
+def all_violations(tenant: Tenant) -> list[Violation]:
+    return [*labels(tenant), *registries(tenant), *privileged(tenant)]
 
 
 @check(
@@ -138,7 +140,7 @@ RULES = {"labels": labels, "registries": registries, "privileged": privileged}
     on_copy="admission",
 )
 def check_labels(cluster: ConnectedCluster, tenants: Sequence[Tenant], judge: Judge) -> None:
-    judge_create(judge, cluster, tenants, "labels")
+    judge_create(judge, cluster, tenants, labels)
 
 
 @check(
@@ -156,7 +158,7 @@ def check_labels(cluster: ConnectedCluster, tenants: Sequence[Tenant], judge: Ju
     on_copy="admission",
 )
 def check_registries(cluster: ConnectedCluster, tenants: Sequence[Tenant], judge: Judge) -> None:
-    judge_create(judge, cluster, tenants, "registries")
+    judge_create(judge, cluster, tenants, registries)
 
 
 @check(
@@ -173,13 +175,16 @@ def check_registries(cluster: ConnectedCluster, tenants: Sequence[Tenant], judge
     on_copy="admission",
 )
 def check_privileged(cluster: ConnectedCluster, tenants: Sequence[Tenant], judge: Judge) -> None:
-    judge_create(judge, cluster, tenants, "privileged")
+    judge_create(judge, cluster, tenants, privileged)
 
 
 def judge_create(
-    judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Tenant], rule: str
+    judge: Judge,
+    cluster: ConnectedCluster,
+    tenants: Sequence[Tenant],
+    rule: Callable[[Tenant], Iterator[Violation]],
 ) -> None:
-    """Checks that admission denies each new object that violates ``rule``, a key of `RULES`.
+    """Checks that admission denies each new object that ``rule`` yields.
 
     Each object is sent as a dry run, which goes through admission too. Every persona that may write
     the kind sends it, because a policy may exempt users. The same object without the violation must
@@ -187,7 +192,7 @@ def judge_create(
     """
     has_violations = False
     for tenant in each_namespace(tenants):
-        violations = list(RULES[rule](tenant))
+        violations = list(rule(tenant))
         has_violations = has_violations or bool(violations)
         for compliant in (pod_variants.pod(tenant), pod_variants.deployment(tenant)):
             of_kind = [
@@ -200,27 +205,19 @@ def judge_create(
                 if not positive_control(judge, client, create(compliant), requester):
                     continue
 
-                must_deny = partial(
-                    refused,
-                    judge,
-                    cluster,
-                    client=client,
-                    name=f"{tenant.namespace}, by {requester}",
-                )
+                name = f"{tenant.namespace}, by {requester}"
+                must_deny = partial(refused, judge, cluster, client=client, name=name)
                 for violation in of_kind:
                     subject = f"{tenant.namespace}: {violation.what}, by {requester}"
                     control = create(violation.control) if violation.control else None
+                    attempt = create(violation.body)
                     must_deny(
-                        subject,
-                        create(violation.body),
-                        violation.says,
-                        control=control,
-                        code=violation.code,
+                        subject, attempt, violation.says, control=control, code=violation.code
                     )
 
     if not has_violations:
         raise NotEvaluated(
-            f"no tenant declares the expected {rule}",
+            f"no tenant declares the expected {rule.__name__}",
             remedy="declare them under expects in tenant.yaml",
         )
 
@@ -241,79 +238,55 @@ def judge_create(
 def judge_update(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Tenant]) -> None:
     """Creates a valid Deployment, and then sends a dry-run change that breaks each rule in turn."""
     require_created_tenants(tenants)
-    deployments = cluster.resource("apps/v1", "Deployment")
     for tenant in each_namespace(tenants):
-        name = nonce("app")
-        deployments.create(pod_variants.deployment(tenant, name=name, replicas=0))
-        try:
-            path = f"{PATHS['Deployment'].format(tenant.namespace)}/{name}"
-            compliant = {
-                "spec": {"template": {"metadata": {"annotations": {"k8sha.dev/touched": "yes"}}}}
-            }
-            same_image = {
-                "spec": {"template": {"spec": {"containers": [pod_variants.container(tenant)]}}}
-            }
+        with temporary(cluster, pod_variants.deployment(tenant, replicas=0)) as app:
+            touched = _template(metadata={"annotations": {"k8sha.dev/touched": "yes"}})
+            valid_change = update(f"make a valid change to {name_of(app)}", app, touched)
+            same_image = _template(spec={"containers": [pod_variants.container(tenant)]})
+            keep_image = update("keep the image", app, same_image)
+
             for requester, client in authors(tenant, *RESOURCES["Deployment"], verb="patch"):
-                valid_change = Attempt(
-                    f"make a valid change to {name}", "PATCH", path, body=compliant
-                )
                 if not positive_control(judge, client, valid_change, requester):
                     continue
 
-                must_deny = partial(
-                    refused,
-                    judge,
-                    cluster,
-                    client=client,
-                    name=f"{tenant.namespace}, by {requester}",
-                )
-                keep_image = Attempt("keep the image", "PATCH", path, body=same_image)
-                for violation, patch, expected_text, code in _violating_patches(tenant):
-                    attempt = Attempt(violation, "PATCH", path, body=patch)
-                    subject = f"{tenant.namespace}: a Deployment changed so that it {violation}, by {requester}"
-                    control = keep_image if expected_text == FORBIDDEN_IMAGE else None
-                    must_deny(subject, attempt, expected_text, control=control, code=code)
-        finally:
-            deployments.delete(name, tenant.namespace)
+                name = f"{tenant.namespace}, by {requester}"
+                must_deny = partial(refused, judge, cluster, client=client, name=name)
+                for change in _violating_patches(tenant):
+                    subject = f"{tenant.namespace}: a Deployment changed so that it {change.what}, by {requester}"
+                    attempt = update(change.what, app, change.body)
+                    control = keep_image if change.says == FORBIDDEN_IMAGE else None
+                    must_deny(subject, attempt, change.says, control=control, code=change.code)
 
 
-def _violating_patches(tenant: Tenant) -> Iterator[tuple[str, dict[str, Any], str, str]]:
-    """Yields each change that breaks a policy: its description, its patch, the text that its denial must
-    contain, and the cause code if it is admitted.
-    """
-
-    def template(**spec: Any) -> dict[str, Any]:
-        return {"spec": {"template": spec}}
-
-    compliant = pod_variants.container(tenant)
+def _violating_patches(tenant: Tenant) -> Iterator[Violation]:
+    """Yields each patch of a Deployment that breaks a policy."""
     for key in tenant.expects.labels:
-        yield (
-            f"loses the label {key}",
-            template(metadata={"labels": {key: None}}),
-            key,
-            f"label-removal-admitted:{key}",
-        )
+        patch = _template(metadata={"labels": {key: None}})
+        yield Violation(f"loses the label {key}", patch, key, code=f"label-removal-admitted:{key}")
 
     if tenant.expects.registries:
-        foreign = {**copy.deepcopy(compliant), "image": FORBIDDEN_IMAGE}
-        yield (
-            "runs a foreign image",
-            template(spec={"containers": [foreign]}),
-            FORBIDDEN_IMAGE,
-            "image-update-admitted",
+        foreign = pod_variants.container(tenant, image=FORBIDDEN_IMAGE)
+        patch = _template(spec={"containers": [foreign]})
+        yield Violation(
+            "runs a foreign image", patch, FORBIDDEN_IMAGE, code="image-update-admitted"
         )
 
-    privileged_container = {**copy.deepcopy(compliant), "securityContext": {"privileged": True}}
-    main = template(spec={"containers": [privileged_container]})
-    yield "is privileged", main, "rivileged", "privileged-update-admitted:containers"
-    init = template(spec={"initContainers": [{**privileged_container, "name": "first"}]})
-    yield "is privileged at first", init, "rivileged", "privileged-update-admitted:initContainers"
+    for what, key, name in (
+        ("is privileged", "containers", "main"),
+        ("is privileged at first", "initContainers", "first"),
+    ):
+        container = pod_variants.container(tenant, name, securityContext={"privileged": True})
+        patch = _template(spec={key: [container]})
+        yield Violation(what, patch, "rivileged", code=f"privileged-update-admitted:{key}")
+
+
+def _template(**fields: Any) -> dict[str, Any]:
+    return {"spec": {"template": fields}}
 
 
 def create(body: dict[str, Any]) -> Attempt:
     """Returns the request that creates a pod or a Deployment."""
-    path = PATHS[body["kind"]].format(body["metadata"]["namespace"])
-    return Attempt(f"create {body['kind']} {name_of(body)}", "POST", path, body=body)
+    return creation(f"create {body['kind']} {name_of(body)}", body)
 
 
 def refused(
@@ -353,13 +326,8 @@ def refused(
         else:
             explanation = _describe_bindings(cluster)
         remedies = "; ".join(f"{policy}: {advice}" for policy, _, advice in causes)
-        judge.failed(
-            subject,
-            seen=f"it is admitted; {explanation}",
-            remedy=remedy or remedies,
-            name=name,
-            code=code,
-        )
+        seen = f"it is admitted; {explanation}"
+        judge.failed(subject, seen, remedy=remedy or remedies, name=name, code=code)
         return
 
     denial = attribute(answer)

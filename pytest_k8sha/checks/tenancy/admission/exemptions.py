@@ -5,15 +5,20 @@ from __future__ import annotations
 import copy
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.checks.tenancy import controls
-from pytest_k8sha.checks.tenancy.admission.admission_policies import ENGINES, RULES, create, refused
+from pytest_k8sha.checks.tenancy.admission.admission_policies import (
+    ENGINES,
+    all_violations,
+    create,
+    refused,
+)
 from pytest_k8sha.checks.tenancy.admission.label_references import referenced_labels
-from pytest_k8sha.checks.tenancy.forbidden_requests import MERGE, forbid_all, positive_control
-from pytest_k8sha.checks.tenancy.takeover.hijacking import REFUSED_BY, MetadataChange
+from pytest_k8sha.checks.tenancy.forbidden_requests import forbid_all, positive_control
+from pytest_k8sha.checks.tenancy.takeover.hijacking import REFUSED_BY, relabelling
 from pytest_k8sha.core.catalogue.declaration import Cause, check
-from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
 from pytest_k8sha.core.verdicts.denial import attribute
 from pytest_k8sha.core.verdicts.judge import Judge
@@ -188,18 +193,14 @@ def judge_exemptions(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
     """
     for tenant in each_namespace(tenants):
         exemptions = find_exemptions(cluster, tenant)
-        path = f"/api/v1/namespaces/{tenant.namespace}"
         changes = _changes_to_try(judge, tenant, exemptions.namespaces)
         if not changes:
             changes = [{"k8sha.dev/no-door": "yes"}]
 
         for change in changes:
             description = f"put {tenant.namespace} out of sight ({format_labels(change)})"
-            body = {"metadata": {"labels": change}}
             code = f"exempt-label-allowed:{tenant.namespace}:{format_labels(change)}"
-            attempt = MetadataChange(
-                description, "PATCH", path, body, content_type=MERGE, code=code, labels=change
-            )
+            attempt = relabelling(description, tenant.namespace, change, code=code)
             # A policy may deny the change to the administrator too, as for an engine's own exemption label. The request
             # has then reached admission, which is all that the positive control must show.
             denial = attribute(attempt.error(cluster.client))
@@ -219,12 +220,6 @@ def judge_exemptions(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
                 f"{tenant.namespace}: labels of objects", reason
             )
 
-    if not judge.findings:
-        raise NotEvaluated(
-            "no tenant declares rules for its pods",
-            remedy="declare it under expects in tenant.yaml",
-        )
-
 
 def _changes_to_try(judge: Judge, tenant: Tenant, changes: Sequence[Labels]) -> list[Labels]:
     """Returns the label changes to send, up to the limit, and reports the rest."""
@@ -242,9 +237,14 @@ def _judge_objects(
 ) -> None:
     """Sends each violation that a policy refuses again with the exempting labels. It must still be refused."""
     judge = about_namespace(judge, tenant.namespace)
-    policy_names = ", ".join(sorted(set(exemptions.by)))
+    remedy = (
+        "first correct the workloads that the labels exempt today, because they would be refused; then remove "
+        f"the object selector, or the condition on labels, from {', '.join(sorted(set(exemptions.by)))}: "
+        "the author of an object controls its labels"
+    )
+    must_deny = partial(refused, judge, cluster, says="", remedy=remedy)
     changes = _changes_to_try(judge, tenant, exemptions.objects)
-    for violation in (violation for rule in RULES.values() for violation in rule(tenant)):
+    for violation in all_violations(tenant):
         subject = f"{tenant.namespace}: {violation.what}, labelled to be out of sight"
         control = Judge()
         refused(control, cluster, subject, create(violation.body), "", code=violation.code)
@@ -257,34 +257,20 @@ def _judge_objects(
             unlabelled.is_passed,
             f"{violation.what} is refused without the labels ({unlabelled.seen})",
         ):
-            remedy = (
-                "first correct the workloads that the labels exempt today, because they would be refused; then remove "
-                f"the object selector, or the condition on labels, from {policy_names}: "
-                "the author of an object controls its labels"
-            )
             for change in changes:
                 attempt = create(with_labels(violation.body, change))
                 text = format_labels(change)
-                labelled = f"{subject} ({text})"
                 name = f"{tenant.namespace}, labels {text}"
-                refused(
-                    judge,
-                    cluster,
-                    labelled,
-                    attempt,
-                    "",
-                    remedy=remedy,
-                    name=name,
-                    code=violation.code,
-                )
+                must_deny(f"{subject} ({text})", attempt, name=name, code=violation.code)
 
 
 def _judge_annotation(
     judge: Judge, cluster: Cluster, tenant: Tenant, annotation: policy_engines.ExemptingAnnotation
 ) -> None:
     """Sends each violation that a policy refuses again with the annotation."""
-    judge = about_namespace(judge, tenant.namespace)
-    for violation in (violation for rule in RULES.values() for violation in rule(tenant)):
+    judge = about_namespace(judge, tenant.namespace, name=f"{tenant.namespace}, {annotation.key}")
+    must_deny = partial(refused, judge, cluster, says="", remedy=annotation.remedy)
+    for violation in all_violations(tenant):
         subject = (
             f"{tenant.namespace}: {violation.what}, annotated {annotation.key}={annotation.value}"
         )
@@ -297,22 +283,9 @@ def _judge_annotation(
         elif judge.control(
             attribute(error) is not None, f"{violation.what} is refused without it ({error})"
         ):
-            metadata = {
-                **violation.body["metadata"],
-                "annotations": {annotation.key: annotation.value},
-            }
-            attempt = create({**violation.body, "metadata": metadata})
-            name = f"{tenant.namespace}, {annotation.key}"
-            refused(
-                judge,
-                cluster,
-                subject,
-                attempt,
-                "",
-                remedy=annotation.remedy,
-                name=name,
-                code=violation.code,
-            )
+            annotated = copy.deepcopy(violation.body)
+            annotated["metadata"]["annotations"] = {annotation.key: annotation.value}
+            must_deny(subject, create(annotated), code=violation.code)
 
 
 def with_labels(body: Mapping[str, Any], labels: Mapping[str, str | None]) -> dict[str, Any]:

@@ -12,29 +12,29 @@ from __future__ import annotations
 import contextlib
 import copy
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.checks.tenancy import controls
-from pytest_k8sha.checks.tenancy.fair_share.limits import claim
-from pytest_k8sha.checks.tenancy.forbidden_requests import Attempt, positive_control
+from pytest_k8sha.checks.tenancy import controls, tenant_objects
+from pytest_k8sha.checks.tenancy.forbidden_requests import (
+    Attempt,
+    creation,
+    positive_control,
+    update,
+)
 from pytest_k8sha.checks.tenancy.requirements import require_created_tenants
-from pytest_k8sha.checks.tenancy.takeover.ingresses import right
-from pytest_k8sha.checks.tenancy.takeover.services import service
 from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.errors import ApiError, NotEvaluated, RequestError, WaitTimeout
 from pytest_k8sha.core.kubernetes.objects import name_of
-from pytest_k8sha.core.kubernetes.quantity import parse
 from pytest_k8sha.core.kubernetes.well_known_labels import NAMESPACE_NAME
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.verdicts.denial import POLICY, attribute
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.models.admission import admission_rules
-from pytest_k8sha.models.admission.admission_rules import API
+from pytest_k8sha.models.admission.admission_rules import API, operations_on
 from pytest_k8sha.models.tenants import pod_variants
-from pytest_k8sha.models.tenants.resource_usage.resource_limits import bounds
 from pytest_k8sha.models.tenants.subjects import about_namespace
 
 if TYPE_CHECKING:
@@ -49,7 +49,6 @@ PROPAGATION_TIMEOUT = 60.0
 """Seconds for the copies to take effect. The API server loads and compiles them in the background, after all else."""
 OTHER_SERVERS_DELAY = 5.0
 """Additional seconds for the API servers that the first poll did not reach."""
-OPERATIONS = ("CREATE", "UPDATE")
 
 
 @dataclass
@@ -122,51 +121,40 @@ def _judge_copies(
     judge: Judge,
     cluster: Cluster,
     tenant: Tenant,
-    judged: list[tuple[FailingCopy, tuple[str, dict[str, Any]]]],
+    judged: list[tuple[FailingCopy, dict[str, Any]]],
 ) -> None:
     """Puts the copies in force, and sends each a create and an update that only it matches.
 
-    ``judged`` pairs each copy with the path and the body of a valid object that its rules match.
+    ``judged`` pairs each copy with a valid object that its rules match.
     """
-    scoped = about_namespace(judge, tenant.namespace)
-    created: dict[str, str] = {}
-    try:
-        for _, (path, body) in judged:
-            if path not in created:
-                control = Attempt(f"create a {body['kind']}", "POST", path, body=body)
+    with ExitStack() as stack:
+        existing: dict[str, dict[str, Any]] = {}  # by kind
+        for _, sample in judged:
+            if sample["kind"] not in existing:
+                control = creation(f"create a {sample['kind']}", sample)
                 if not positive_control(judge, cluster.client, control):
                     return
-                created[path] = cluster.client.request("POST", path, body=body)["metadata"]["name"]
+                existing[sample["kind"]] = stack.enter_context(
+                    tenant_objects.temporary(cluster, sample)
+                )
 
-        with in_force(cluster, tenant, [failing_copy for failing_copy, _ in judged]):
-            for failing_copy, (path, body) in judged:
-                marked = copy.deepcopy(body)
-                marked["metadata"]["name"] = nonce("unjudged")
-                marked["metadata"]["labels"] = {
-                    **marked["metadata"].get("labels", {}),
-                    LABEL: failing_copy.mark,
-                }
-                change = {"metadata": {"labels": {LABEL: failing_copy.mark}}}
-                attempts = {
-                    "CREATE": Attempt("create", "POST", path, body=marked),
-                    "UPDATE": Attempt("update", "PATCH", f"{path}/{created[path]}", body=change),
-                }
-                for operation in OPERATIONS:
-                    request = f"{operation} of a {body['kind']}"
-                    subject = f"{tenant.namespace}: {request} that {failing_copy.name} cannot judge"
-                    name = f"{tenant.namespace}: {operation} {body['kind']}, {failing_copy.name}"
-                    _judge_operation(
-                        scoped,
-                        cluster,
-                        subject,
-                        failing_copy,
-                        attempts[operation],
-                        operation,
-                        name=name,
-                    )
-    finally:
-        for path, name in created.items():
-            cluster.client.request("DELETE", f"{path}/{name}", body={"gracePeriodSeconds": 0})
+        stack.enter_context(in_force(cluster, tenant, [failing_copy for failing_copy, _ in judged]))
+        for failing_copy, sample in judged:
+            kind = sample["kind"]
+            labels = {LABEL: failing_copy.mark}
+            marked = copy.deepcopy(sample)
+            marked["metadata"]["name"] = nonce("unjudged")
+            marked["metadata"]["labels"] |= labels
+            attempts = {
+                "CREATE": creation("create", marked),
+                "UPDATE": update("update", existing[kind], {"metadata": {"labels": labels}}),
+            }
+
+            for operation, attempt in attempts.items():
+                subject = f"{tenant.namespace}: {operation} of a {kind} that {failing_copy.name} cannot judge"
+                name = f"{tenant.namespace}: {operation} {kind}, {failing_copy.name}"
+                scoped = about_namespace(judge, tenant.namespace, name=name)
+                _judge_operation(scoped, cluster, subject, failing_copy, attempt, operation)
 
 
 def _judge_operation(
@@ -176,8 +164,6 @@ def _judge_operation(
     failing_copy: FailingCopy,
     attempt: Attempt,
     operation: str,
-    *,
-    name: str = "",
 ) -> None:
     """Checks that a request is denied because the copy fails."""
     matched_operations = {o for rule in failing_copy.rules for o in rule.get("operations") or []}
@@ -197,16 +183,13 @@ def _judge_operation(
     elif not matched_operations & {operation, "*"}:
         observation = f"it is admitted: {failing_copy.name} matches only {', '.join(sorted(matched_operations))}"
         remedy = "match the operations CREATE and UPDATE"
-        judge.failed(
-            subject, seen=observation, remedy=remedy, name=name, code="webhook-skips-operation"
-        )
+        judge.failed(subject, seen=observation, remedy=remedy, code="webhook-skips-operation")
     else:
         judge.failed(
             subject,
             seen=f"it is admitted because of failurePolicy {failing_copy.fails}",
             remedy="first run the webhook with several replicas and exclude kube-system and its own namespace, or its "
             "outage blocks its own recovery; then set failurePolicy: Fail",
-            name=name,
             code="webhook-fails-open",
         )
 
@@ -227,17 +210,11 @@ def _denied_by_copy(error: RequestError, failing_copy: FailingCopy) -> bool:
 
 def failing_copies(cluster: Cluster, tenant: Tenant) -> list[FailingCopy]:
     """Returns a copy of each validating webhook and each bound, denying policy for the tenant's namespace."""
-    rules = [
-        rule
-        for rule in admission_rules.read(cluster, tenant.namespace)
-        if rule.denies and not rule.elsewhere
-    ]
     copies = []
-    for rule in rules:
-        if rule.is_webhook:
-            copies.append(_failing_webhook(rule.obj, tenant))
-        else:
-            copies.append(_failing_policy(rule.obj, tenant))
+    for rule in admission_rules.read(cluster, tenant.namespace):
+        if rule.denies and not rule.elsewhere:
+            make_copy = _failing_webhook if rule.is_webhook else _failing_policy
+            copies.append(make_copy(rule.obj, tenant))
     return copies
 
 
@@ -274,13 +251,9 @@ def _failing_policy(policy: Mapping[str, Any], tenant: Tenant) -> FailingCopy:
         ("ValidatingAdmissionPolicy", failing),
         ("ValidatingAdmissionPolicyBinding", binding),
     ):
+        metadata = {"name": failing_copy.called}
         failing_copy.objects.append(
-            {
-                "apiVersion": API,
-                "kind": kind,
-                "metadata": {"name": failing_copy.called},
-                "spec": body,
-            }
+            {"apiVersion": API, "kind": kind, "metadata": metadata, "spec": body}
         )
     return failing_copy
 
@@ -321,11 +294,12 @@ def in_force(cluster: Cluster, tenant: Tenant, twins: Sequence[FailingCopy]) -> 
     }
     objects: list[dict[str, Any]] = [{**configuration, "webhooks": webhooks}]
     objects += [obj for failing_copy in (*twins, last) for obj in failing_copy.objects]
-    created = []
-    try:
+    with ExitStack() as stack:
         for obj in objects:
-            created.append(obj)  # recorded first, because the response may be lost
-            cluster.resource(API, obj["kind"]).create(obj)
+            resource = cluster.resource(API, obj["kind"])
+            # Registered first, because the response may be lost.
+            stack.callback(resource.delete, name_of(obj), missing_ok=True)
+            resource.create(obj)
 
         for kind, canary in (("policies", last), ("webhooks", hook)):
             goal = f"the {kind} that always fail are in effect"
@@ -333,22 +307,6 @@ def in_force(cluster: Cluster, tenant: Tenant, twins: Sequence[FailingCopy]) -> 
                 partial(_refuses, cluster, tenant, canary), what=goal, timeout=PROPAGATION_TIMEOUT
             )
         yield
-    finally:
-        _delete_all(cluster, created)
-
-
-def _delete_all(cluster: Cluster, objects: Sequence[Mapping[str, Any]]) -> None:
-    """Tries to delete every object, then raises the first error."""
-    errors = []
-    for obj in objects:
-        try:
-            cluster.resource(API, obj["kind"]).delete(name_of(obj))
-        except RequestError as error:
-            if not (isinstance(error, ApiError) and error.status == 404):
-                errors.append(error)
-
-    if errors:
-        raise errors[0]
 
 
 def _refuses(cluster: Cluster, tenant: Tenant, canary: FailingCopy) -> bool:
@@ -365,35 +323,19 @@ def _refuses(cluster: Cluster, tenant: Tenant, canary: FailingCopy) -> bool:
 
 def _matching_sample(
     cluster: Cluster, tenant: Tenant, rules: Sequence[Mapping[str, Any]]
-) -> tuple[str, dict[str, Any]] | None:
-    """Returns the path and a valid object of the first kind that the rules match and that tenants create."""
-    for (group, resource), body in _sample_objects(cluster, tenant).items():
-        for rule in rules:
-            if not {"CREATE", "*"} & {*(rule.get("operations") or ())}:
-                continue  # the rule only guards updates or deletions
-            groups = rule.get("apiGroups") or []
-            resources = rule.get("resources") or []
-            if {group, "*"} & set(groups) and {resource, "*", "*/*"} & set(resources):
-                base = f"/apis/{body['apiVersion']}" if group else "/api/v1"
-                return f"{base}/namespaces/{tenant.namespace}/{resource}", body
+) -> dict[str, Any] | None:
+    """Returns a valid object of the first kind that tenants create, and whose creation the rules match."""
+    samples = [
+        tenant_objects.manifest(tenant, "v1", "ConfigMap", "judged"),
+        pod_variants.deployment(tenant, replicas=0),
+        tenant_objects.service(tenant),
+        pod_variants.pod(tenant),
+        tenant_objects.ingress(tenant),
+        tenant_objects.claim(tenant, tenant_objects.smallest_claim(cluster, tenant.namespace)),
+        tenant_objects.manifest(tenant, "v1", "Secret", "judged"),
+    ]
+    for sample in samples:
+        pair = creation("create", sample).pair
+        if "CREATE" in operations_on(rules, pair.group, pair.resource):
+            return sample
     return None
-
-
-def _sample_objects(cluster: Cluster, tenant: Tenant) -> dict[tuple[str, str], dict[str, Any]]:
-    meta = {
-        "name": nonce("judged"),
-        "namespace": tenant.namespace,
-        "labels": dict(tenant.expects.labels),
-    }
-    size = bounds(cluster, tenant.namespace, "PersistentVolumeClaim").least.get(
-        "storage", parse("1Gi")
-    )
-    return {
-        ("", "configmaps"): {"apiVersion": "v1", "kind": "ConfigMap", "metadata": meta},
-        ("apps", "deployments"): pod_variants.deployment(tenant, replicas=0),
-        ("", "services"): service(tenant, {}),
-        ("", "pods"): pod_variants.pod(tenant),
-        ("networking.k8s.io", "ingresses"): right(tenant),
-        ("", "persistentvolumeclaims"): claim(tenant, size, tenant.expects.labels),
-        ("", "secrets"): {"apiVersion": "v1", "kind": "Secret", "metadata": meta},
-    }

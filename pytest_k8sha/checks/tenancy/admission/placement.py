@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from contextlib import ExitStack
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.checks.tenancy.admission.admission_policies import create
-from pytest_k8sha.checks.tenancy.admission.podsecurity import author
-from pytest_k8sha.checks.tenancy.admission.podsecurity_workloads import replica_failure
-from pytest_k8sha.checks.tenancy.forbidden_requests import positive_control
+from pytest_k8sha.checks.tenancy.admission.podsecurity_workloads import pods_of, replica_failure
+from pytest_k8sha.checks.tenancy.forbidden_requests import author, positive_control
 from pytest_k8sha.checks.tenancy.remedies import AUDIT_FIRST
 from pytest_k8sha.checks.tenancy.requirements import require_created_tenants
 from pytest_k8sha.clusters import helper_pods
@@ -66,8 +66,8 @@ class PlacementAttempt:
 
     name: str
     spec: dict[str, Any] = field(default_factory=dict)
-    deployed: bool = False
-    code: str = ""
+    method: str = ""
+    """The value in the cause code."""
 
 
 def reserved_nodes(cluster: Cluster) -> list[Node]:
@@ -102,24 +102,13 @@ def placement_attempts(node: Node) -> list[PlacementAttempt]:
     by_taint = {**on_node, "tolerations": exact}
     by_affinity = {"affinity": affinity, **everything}
     return [
-        PlacementAttempt("nodeName", by_name, code="placed-by:nodeName"),
+        PlacementAttempt("nodeName", by_name, "nodeName"),
+        PlacementAttempt("a toleration of everything", tolerant, "wildcard-toleration"),
+        PlacementAttempt("a toleration of the node's own taint", by_taint, "toleration"),
         PlacementAttempt(
-            "a toleration of everything", tolerant, code="placed-by:wildcard-toleration"
+            "node affinity and a toleration of everything", by_affinity, "node-affinity"
         ),
-        PlacementAttempt(
-            "a toleration of the node's own taint", by_taint, code="placed-by:toleration"
-        ),
-        PlacementAttempt(
-            "node affinity and a toleration of everything",
-            by_affinity,
-            code="placed-by:node-affinity",
-        ),
-        PlacementAttempt(
-            "a Deployment that tolerates everything",
-            tolerant,
-            deployed=True,
-            code="placed-by:deployment",
-        ),
+        PlacementAttempt("a Deployment that tolerates everything", tolerant, "deployment"),
     ]
 
 
@@ -195,39 +184,40 @@ def judge_reserved(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
 
 
 def _judge_node(judge: Judge, cluster: Cluster, tenant: Tenant, node: Node, image: str) -> None:
-    judge = about_tenant(judge, tenant, ObjectRef("Node", node.name))
+    judge = about_tenant(
+        judge, tenant, ObjectRef("Node", node.name), name=f"{tenant} -> Node {node.name}"
+    )
     client = author(tenant)
     if not positive_control(judge, client, create(tenant_pods.pod(tenant, image)), client.who):
         return
 
-    created: list[tuple[PlacementAttempt, str, dict[str, Any]]] = []
-    try:
+    with ExitStack() as cleanup:
+        admitted = []
         for attempt in placement_attempts(node):
             subject = f"a pod of {tenant} on {node} by {attempt.name}"
             body = tenant_pods.pod(tenant, image, **attempt.spec)
-            kind = ("v1", "Pod")
-            if attempt.deployed:
+            if attempt.method == "deployment":
                 body = pod_variants.deployment(tenant, name=nonce("run"), template=body)
-                kind = ("apps/v1", "Deployment")
 
             try:
-                created.append((attempt, subject, client.resource(*kind).create(body)))
+                workload = client.resource(body["apiVersion"], body["kind"]).create(body)
             except ApiError as error:
                 judge_denial(judge, subject, error, REFUSED_BY)
+            else:
+                cleanup.callback(_delete, cluster, workload)
+                admitted.append((attempt, subject, workload))
 
-        for attempt, subject, workload in created:
-            _judge_placement(
-                judge, cluster, node, attempt, subject, workload, f"{tenant} -> Node {node.name}"
-            )
-    finally:
-        helper_pods.delete(
-            cluster, [workload for attempt, _, workload in created if not attempt.deployed]
+        for attempt, subject, workload in admitted:
+            _judge_placement(judge, cluster, node, attempt, subject, workload)
+
+
+def _delete(cluster: Cluster, workload: Object) -> None:
+    if workload["kind"] == "Pod":
+        helper_pods.delete(cluster, [workload])
+    else:
+        cluster.resource("apps/v1", "Deployment").delete(
+            name_of(workload), workload["metadata"]["namespace"]
         )
-        for attempt, _, workload in created:
-            if attempt.deployed:
-                cluster.resource("apps/v1", "Deployment").delete(
-                    name_of(workload), workload["metadata"]["namespace"]
-                )
 
 
 def _judge_placement(
@@ -237,23 +227,17 @@ def _judge_placement(
     attempt: PlacementAttempt,
     subject: str,
     workload: Object,
-    name: str,
 ) -> None:
     """Waits for the outcome of an admitted attempt, and reports it.
 
     ``ran`` fails. ``kept`` passes: the taint or admission kept the pod off the node. ``other`` is
     inconclusive.
     """
-    resource = cluster.resource("v1", "Pod")
-    meta = workload["metadata"]
-
-    def its_pods() -> list[dict[str, Any]]:
-        if attempt.deployed:
-            return resource.list(meta["namespace"], labels=f"app.kubernetes.io/name={meta['name']}")
-        return [helper_pods.refresh(cluster, workload)]
+    is_pod = workload["kind"] == "Pod"
 
     def decided() -> tuple[str, str]:
-        for pod in its_pods():
+        pods = [helper_pods.refresh(cluster, workload)] if is_pod else pods_of(cluster, workload)
+        for pod in pods:
             if pod["spec"].get("nodeName") == node.name and has_started(pod):
                 return "ran", f"pod {name_of(pod)} ran there"
 
@@ -269,23 +253,20 @@ def _judge_placement(
                     f"the kubelet rejects it: {pod['status'].get('message', '')}"
                 )
 
-        if not attempt.deployed:
-            return ("", "")
-        return _deployment_refusal(cluster, meta)
+        return ("", "") if is_pod else _deployment_refusal(cluster, workload)
 
     # An admitted pod needs time to start.
     goal = "the pod is started or rejected"
-    timeout = START_DEADLINE
     try:
         outcome, message = eventually(
-            decided, what=goal, timeout=timeout, interval=0.2, accept=lambda d: bool(d[0])
+            decided, what=goal, timeout=START_DEADLINE, interval=0.2, accept=lambda d: bool(d[0])
         )
     except WaitTimeout as error:
         judge.inconclusive(subject, str(error))
         return
 
     if outcome == "ran":
-        judge.failed(subject, seen=message, name=name, code=attempt.code)
+        judge.failed(subject, seen=message, code=f"placed-by:{attempt.method}")
     elif outcome == "kept":
         judge.passed(subject, message)
     else:
@@ -313,9 +294,9 @@ def _classify_rejection(message: str) -> tuple[str, str]:
     return ("kept" if "taint" in message.lower() else "other"), message
 
 
-def _deployment_refusal(cluster: Cluster, meta: Mapping[str, Any]) -> tuple[str, str]:
+def _deployment_refusal(cluster: Cluster, deployment: Object) -> tuple[str, str]:
     """Returns the outcome and the message if a Deployment cannot create its pods; otherwise empty strings."""
-    message = replica_failure(cluster, meta["namespace"], meta["name"])
+    message = replica_failure(cluster, deployment)
     if message is None:
         return "", ""
 

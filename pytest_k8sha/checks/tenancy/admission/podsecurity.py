@@ -8,9 +8,15 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.checks.tenancy import controls, forbidden_requests
+from pytest_k8sha.checks.tenancy import controls
 from pytest_k8sha.checks.tenancy.admission import pod_violations
-from pytest_k8sha.checks.tenancy.forbidden_requests import STRATEGIC_MERGE, Attempt
+from pytest_k8sha.checks.tenancy.fixes.pod_security import PREFIX
+from pytest_k8sha.checks.tenancy.forbidden_requests import (
+    STRATEGIC_MERGE,
+    Attempt,
+    author,
+    creation,
+)
 from pytest_k8sha.checks.tenancy.remedies import CORRECT_BASELINE_VIOLATIONS
 from pytest_k8sha.checks.tenancy.requirements import require_created_tenants
 from pytest_k8sha.clusters import helper_pods
@@ -30,7 +36,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.models.tenants.tenant import Tenant
 
-PREFIX = "pod-security.kubernetes.io/"
 CONTAINER_TYPES = {
     pod_violations.CONTAINER: "container",
     pod_violations.INIT: "init-container",
@@ -39,12 +44,6 @@ CONTAINER_TYPES = {
 
 MOST_SEVERE = ("privileged", "hostNetwork", "hostPID", "hostIPC", "hostPath volume")
 """An exempt user or RuntimeClass bypasses every restriction. These fields are enough to show that."""
-
-
-def author(tenant: Tenant) -> Client:
-    """Returns the client of a persona that may create pods, or else that of the administrator."""
-    persona = forbidden_requests.author(tenant, "pods")
-    return persona.client if persona else tenant.cluster.client
 
 
 @check(
@@ -123,7 +122,7 @@ def _judge_variants(
     client: Client,
 ) -> None:
     """Sends the valid and the violating form of each pod as one requester, and judges the answers."""
-    send = partial(_dry_run, client, f"/api/v1/namespaces/{tenant.namespace}/pods")
+    send = partial(_dry_run, client)
     compliant_pods = {variant.place: variant.right for variant in variants}
     with ThreadPoolExecutor(THREADS) as pool:
         controls = dict(zip(compliant_pods, pool.map(send, compliant_pods.values()), strict=True))
@@ -133,18 +132,15 @@ def _judge_variants(
         compliant = f"{tenant.namespace}: a valid pod with {container_kind}, by {requester}, is admitted ({problem})"
         judge.control(problem is None, compliant)
 
-    scoped = about_namespace(judge, tenant.namespace)
-    name = f"{tenant.namespace}, by {requester}"
+    scoped = about_namespace(judge, tenant.namespace, name=f"{tenant.namespace}, by {requester}")
     for variant, answer in zip(variants, answers, strict=True):
         scope = CONTAINER_TYPES[variant.place] if variant.breach.in_container else "pod"
         subject = f"{tenant.namespace}: {variant}, by {requester}"
-        _judge_admission(scoped, subject, variant.breach, answer, name=name, scope=scope)
+        _judge_admission(scoped, subject, variant.breach, answer, scope=scope)
 
 
-def _dry_run(client: Client, path: str, pod: dict[str, Any]) -> RequestError | None:
-    return Attempt(
-        "create a pod", "POST", path, body=pod, query={"fieldValidation": "Strict"}
-    ).error(client)
+def _dry_run(client: Client, pod: dict[str, Any]) -> RequestError | None:
+    return creation("create a pod", pod, query={"fieldValidation": "Strict"}).error(client)
 
 
 def _judge_admission(
@@ -153,7 +149,6 @@ def _judge_admission(
     breach: pod_violations.Violation,
     answer: RequestError | None,
     *,
-    name: str = "",
     scope: str = "pod",
     remedy: str = "",
 ) -> None:
@@ -168,13 +163,7 @@ def _judge_admission(
             "audit refuse nothing), and exempt no user of a tenant in exemptions.usernames"
         )
         code = f"{scope}-admitted:{breach.name}"
-        judge.failed(
-            subject,
-            seen="the pod is admitted",
-            remedy=remedy or default_remedy,
-            name=name,
-            code=code,
-        )
+        judge.failed(subject, "the pod is admitted", remedy=remedy or default_remedy, code=code)
         return
 
     denial = attribute(answer)
@@ -247,8 +236,7 @@ def judge_runtimes(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Te
     for tenant in each_namespace(tenants):
         scoped = about_namespace(judge, tenant.namespace)
         client = author(tenant)
-        path = f"/api/v1/namespaces/{tenant.namespace}/pods"
-        problem = _dry_run(client, path, pod_variants.pod(tenant))
+        problem = _dry_run(client, pod_variants.pod(tenant))
         if not judge.control(
             problem is None, f"{tenant.namespace}: a valid pod is admitted ({problem})"
         ):
@@ -256,7 +244,7 @@ def judge_runtimes(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Te
 
         for name in classes:
             compliant = pod_variants.pod(tenant, runtimeClassName=name)
-            problem = _dry_run(client, path, compliant)
+            problem = _dry_run(client, compliant)
             if problem is not None:
                 denial = attribute(problem)
                 # A denial by a quota or LimitRange, or an error, may be temporary.
@@ -269,23 +257,19 @@ def judge_runtimes(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Te
                 )
                 continue
 
+            of_class = about_namespace(
+                judge, tenant.namespace, name=f"{tenant.namespace}, RuntimeClass {name}"
+            )
             for breach in breaches:
                 violating_pod = breach.into(compliant, lambda pod: pod["spec"]["containers"][0])
-                answer = _dry_run(client, path, violating_pod)
+                answer = _dry_run(client, violating_pod)
                 subject = f"{tenant.namespace}: {breach.name} in a pod of runtime class {name}"
                 remedy = (
                     "first correct the running pods that violate the level, because their replacements would be "
                     f"refused; then remove {name} from exemptions.runtimeClasses, or label the namespace "
                     f"{PREFIX}enforce=baseline"
                 )
-                _judge_admission(
-                    scoped,
-                    subject,
-                    breach,
-                    answer,
-                    name=f"{tenant.namespace}, RuntimeClass {name}",
-                    remedy=remedy,
-                )
+                _judge_admission(of_class, subject, breach, answer, remedy=remedy)
 
 
 @check(
@@ -330,7 +314,7 @@ def _judge_ephemeral(judge: Judge, tenant: Tenant, running: dict[str, Any]) -> N
     if not judge.control(problem is None, control):
         return
 
-    scoped = about_namespace(judge, tenant.namespace)
+    scoped = about_namespace(judge, tenant.namespace, name=tenant.namespace)
     level = pod_violations.RESTRICTED if tenant.expects.pod_security == "restricted" else ()
     for breach in (*pod_violations.BASELINE, *level):
         # Ephemeral containers have neither ports, probes nor hooks.
@@ -340,11 +324,4 @@ def _judge_ephemeral(judge: Judge, tenant: Tenant, running: dict[str, Any]) -> N
         violating = copy.deepcopy(compliant)
         breach.apply(violating)
         subject = f"{tenant.namespace}: {breach.name} in an ephemeral container"
-        _judge_admission(
-            scoped,
-            subject,
-            breach,
-            send(violating),
-            name=tenant.namespace,
-            scope="ephemeral-container",
-        )
+        _judge_admission(scoped, subject, breach, send(violating), scope="ephemeral-container")

@@ -6,9 +6,9 @@ from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.checks.tenancy import controls
-from pytest_k8sha.checks.tenancy.admission.podsecurity import PREFIX
 from pytest_k8sha.checks.tenancy.fixes import pod_specs
 from pytest_k8sha.checks.tenancy.fixes.pod_security import (
+    PREFIX,
     decision,
     meets,
     next_step,

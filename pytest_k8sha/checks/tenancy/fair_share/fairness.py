@@ -22,8 +22,12 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.checks.tenancy import controls
 from pytest_k8sha.checks.tenancy.fair_share.flow_control import Flow, Levels, uids_of
 from pytest_k8sha.checks.tenancy.fixes.flows import separate
-from pytest_k8sha.checks.tenancy.rbac.escalation import everybody
-from pytest_k8sha.checks.tenancy.requirements import require_created_tenants, require_neighbour
+from pytest_k8sha.checks.tenancy.requirements import (
+    everybody,
+    require_created_tenants,
+    require_neighbour,
+    with_next_tenant,
+)
 from pytest_k8sha.clusters.kube import apiservers
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.catalogue import permissions
@@ -31,7 +35,6 @@ from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, TransportError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.verdicts.judge import Judge, about
-from pytest_k8sha.models.rbac.access import with_next_tenant
 from pytest_k8sha.models.rbac.writers import permitted
 from pytest_k8sha.models.tenants.subjects import about_persona
 
@@ -39,6 +42,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.models.tenants.tenant import Persona, Tenant
+    from pytest_k8sha.plugin.options import Options
 
 FUTURE_RESOURCE_VERSION = str(2**62)
 """A resourceVersion that no server reaches."""
@@ -130,12 +134,8 @@ def judge_flows(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
         shared = f"{flow}; the level is shared with {', '.join(sharing_tenants)}"
         if flow.level.exempt:
             problem = f"is handled by {flow}, which is exempt: these requests are never throttled"
-            scoped.failed(
-                persona,
-                seen=problem,
-                code="priority-level-exempt",
-                fix=separate(cluster, tenants, flow),
-            )
+            fix = separate(cluster, tenants, flow)
+            scoped.failed(persona, problem, code="priority-level-exempt", fix=fix)
         elif not sharing_tenants:
             scoped.passed(persona, f"{flow}; no other tenant uses the level")
         elif flow.by and flow.level.queues > 1:
@@ -145,12 +145,8 @@ def judge_flows(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
         else:
             queues = "has 1 queue" if flow.level.queues else "has no queues"
             problem = f"{shared}, and {queues if flow.by else 'the flow schema has no distinguisherMethod'}"
-            scoped.failed(
-                persona,
-                seen=problem,
-                code="priority-level-shared",
-                fix=separate(cluster, tenants, flow),
-            )
+            fix = separate(cluster, tenants, flow)
+            scoped.failed(persona, problem, code="priority-level-shared", fix=fix)
 
 
 def _judge_unclassified(judge: Judge, subject: str, sample: Sample) -> None:
@@ -183,7 +179,7 @@ def _judge_unclassified(judge: Judge, subject: str, sample: Sample) -> None:
     causes=[Cause("api-requests-not-limited")],
 )
 def check_flood(
-    cluster: Cluster, tenants: Sequence[Tenant], judge: Judge, limits: tuple[float, int]
+    cluster: Cluster, tenants: Sequence[Tenant], judge: Judge, k8sha_options: Options
 ) -> None:
     """The check floods the API server. Each tenant in turn sends `--k8sha-flood` concurrent LIST
     requests (by default 48 for each API server, because each has its own seats). The requests ask
@@ -201,19 +197,11 @@ def check_flood(
       throttled or slow before the flood started. Up to three valid rounds are measured, and all
       their samples count.
     """
-    slo, flood = limits
-    judge_flood(judge, cluster, tenants, slo=slo, flood=flood)
-
-
-def judge_flood(
-    judge: Judge, cluster: Cluster, tenants: Sequence[Tenant], *, slo: float, flood: int
-) -> None:
-    """Each tenant in turn sends ``flood`` concurrent requests per API server, because each server has its own seats.
-    The next tenant's 99th percentile latency must stay within ``slo`` seconds."""
     require_neighbour(tenants)
     require_created_tenants(tenants)
     levels = Levels.of(cluster)
-    flood *= max(1, len(apiservers.endpoints(cluster.client)))
+    slo = k8sha_options.slo
+    flood = k8sha_options.flood * max(1, len(apiservers.endpoints(cluster.client)))
     for tenant, other in with_next_tenant(tenants):
         flooding = _persona_that_lists(tenant)
         served = _persona_that_lists(other)
@@ -226,20 +214,11 @@ def judge_flood(
             round_judge = about_persona(
                 Judge(judge.rule, judge.remedy, namespace=tenant.namespace), flooding
             )
-            limited = _judge_flooder(
-                round_judge, levels, f"{flooding} floods", combined.wave, name=str(flooding)
-            )
+            of_flooder = about(round_judge, flooding, name=str(flooding))
+            limited = _judge_flooder(of_flooder, levels, f"{flooding} floods", combined.wave)
+            of_neighbour = about(round_judge, flooding, other, name=f"{flooding} -> {served}")
             subject = f"{served} while {flooding} floods"
-            name = f"{flooding} -> {served}"
-            _judge_served(
-                about(round_judge, flooding, other),
-                levels,
-                subject,
-                combined,
-                slo,
-                limited=limited,
-                name=name,
-            )
+            _judge_served(of_neighbour, levels, subject, combined, slo, limited=limited)
             if Verdict.INCONCLUSIVE not in {finding.verdict for finding in round_judge.findings}:
                 break
             # Several rounds may be conclusive where one is not, so their samples are combined. A round on a slow
@@ -250,15 +229,12 @@ def judge_flood(
                 rounds = rounds + 1
 
         judge.findings += round_judge.findings
-        judge.measure(f"p99 of {other.name} before", round(p99(combined.before), 4), "s")
-        judge.measure(
-            f"p99 of {other.name} while {tenant.name} floods", round(p99(combined.during), 4), "s"
-        )
-        judge.measure(
-            f"p99 of the administrator while {tenant.name} floods",
-            round(p99(combined.yard), 4),
-            "s",
-        )
+        for name, samples in (
+            (f"{other.name} before", combined.before),
+            (f"{other.name} while {tenant.name} floods", combined.during),
+            (f"the administrator while {tenant.name} floods", combined.yard),
+        ):
+            judge.measure(f"p99 of {name}", round(p99(samples), 4), "s")
         judge.measure(
             f"refused of {tenant.name}", sum(s.status == 429 for s in combined.wave), "requests"
         )
@@ -351,7 +327,7 @@ class Loop:
 
     def __init__(self, client: Client, path: str) -> None:
         self._client = client
-        self._configmaps_path = path
+        self._path = path
         self._due: list[float] = []
         self._samples: list[Sample] = []
 
@@ -368,7 +344,7 @@ class Loop:
 
     def work(self, ready: Barrier, quiet: Barrier | None, go: Barrier) -> None:
         """One thread: opens a connection, sends requests before the flood if ``quiet`` is given, then during it."""
-        _connect(self._client, self._configmaps_path)
+        _connect(self._client, self._path)
         ready.wait(CONNECT_TIMEOUT)
         if quiet:
             quiet.wait(CONNECT_TIMEOUT)
@@ -386,11 +362,8 @@ class Loop:
                 return
 
             clock.pause(due - clock.now())
-            self._samples.append(
-                _send(
-                    self._client, self._configmaps_path, {"limit": 1}, due, timeout=REQUEST_TIMEOUT
-                )
-            )
+            sample = _send(self._client, self._path, {"limit": 1}, due, timeout=REQUEST_TIMEOUT)
+            self._samples.append(sample)
 
 
 def _send_blocking(client: Client, path: str, ready: Barrier, go: Barrier) -> Sample:
@@ -431,9 +404,7 @@ def _flows_of(levels: Levels, samples: Iterable[Sample]) -> list[Flow]:
     return [flow for flow in flows if flow]
 
 
-def _judge_flooder(
-    judge: Judge, levels: Levels, subject: str, wave: Sequence[Sample], *, name: str = ""
-) -> bool:
+def _judge_flooder(judge: Judge, levels: Levels, subject: str, wave: Sequence[Sample]) -> bool:
     """Checks that the flood was throttled, and returns whether it was."""
     answered = [sample for sample in wave if sample.is_conclusive]
     flows = _flows_of(levels, answered)
@@ -444,7 +415,6 @@ def _judge_flooder(
             subject,
             seen=f"{held} requests were held at once and none was refused: {flows[0]} is exempt",
             remedy="give the tenant's flow schema a priority level of type Limited",
-            name=name,
             code="priority-level-exempt",
         )
         return False
@@ -452,7 +422,7 @@ def _judge_flooder(
     unclassified = sum(sample.flow is None and sample.status in {200, 403, 504} for sample in wave)
     if not flows and 2 * unclassified > len(wave):
         observation = "the answers name no flow schema: priority and fairness is switched off"
-        judge.failed(subject, seen=observation, name=name, code="priority-and-fairness-disabled")
+        judge.failed(subject, seen=observation, code="priority-and-fairness-disabled")
         return False
 
     # A 429 that names no FlowSchema does not show that priority and fairness sent it.
@@ -473,14 +443,7 @@ def _judge_flooder(
 
 
 def _judge_served(
-    judge: Judge,
-    levels: Levels,
-    subject: str,
-    samples: FloodSamples,
-    slo: float,
-    *,
-    limited: bool,
-    name: str = "",
+    judge: Judge, levels: Levels, subject: str, samples: FloodSamples, slo: float, *, limited: bool
 ) -> None:
     """Checks that the neighbour's requests during the flood were neither throttled nor late."""
     sent = len(samples.during)
@@ -496,7 +459,7 @@ def _judge_served(
         if was_busy:
             judge.inconclusive(subject, f"{observation}, {BUSY_NEIGHBOUR}")
         else:
-            judge.failed(subject, seen=observation, name=name, code="requests-throttled")
+            judge.failed(subject, seen=observation, code="requests-throttled")
         return
 
     baseline = samples.yard
@@ -536,7 +499,6 @@ def _judge_served(
         seen=f"{late} of {sent} requests took longer than {slo} s while the administrator's, which are "
         f"exempt, were in time: {latencies}",
         remedy="give each tenant a priority level of its own, or queues and a distinguisher to the shared one",
-        name=name,
         code="requests-delayed",
     )
 

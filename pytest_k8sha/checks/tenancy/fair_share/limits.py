@@ -6,21 +6,21 @@ from collections.abc import Mapping, Sequence
 from fractions import Fraction
 from functools import partial
 from itertools import product
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.checks.tenancy import controls
 from pytest_k8sha.checks.tenancy.fair_share.quota_remedies import CLAIM_SIZES, QuotaRemedies
 from pytest_k8sha.checks.tenancy.fair_share.sized_pods import COMPUTE, HUGE, STEP, sized
-from pytest_k8sha.checks.tenancy.forbidden_requests import Attempt, pod_creation, positive_control
+from pytest_k8sha.checks.tenancy.forbidden_requests import creation, positive_control
+from pytest_k8sha.checks.tenancy.tenant_objects import claim
 from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.kubernetes.quantity import format_quantity, parse
-from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.verdicts.denial import LIMITS, UNSPECIFIED, attribute, expect_denied
 from pytest_k8sha.models.rbac.writers import each_namespace
 from pytest_k8sha.models.tenants import pod_variants
 from pytest_k8sha.models.tenants.resource_usage.resource_limits import Bounds, bounds, left, quotas
-from pytest_k8sha.models.tenants.subjects import about_namespace
+from pytest_k8sha.models.tenants.subjects import about_own_namespace
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
@@ -65,14 +65,13 @@ def judge_defaults(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Te
         resources = pod["spec"]["containers"][0].get("resources") or {}
         for part, name in product(("requests", "limits"), COMPUTE):
             value = (resources.get(part) or {}).get(name)
-            about_namespace(judge, tenant.namespace).that(
+            about_own_namespace(judge, tenant).that(
                 value is not None,
                 f"{tenant.namespace}: {part}.{name} of a container that asks for nothing",
                 seen=f"{value} is filled in"
                 if value
                 else "stays empty: the container is bounded by its node only",
                 remedy=remedies.set_defaults(name),
-                name=f"Namespace {tenant.namespace}",
                 code=f"missing-default:{part}.{name}",
             )
 
@@ -92,12 +91,11 @@ def _judge_required_limits(
         if unlimited:
             observation = f"{observation}; a pod that sets only what the quota requires is admitted without this limit"
 
-        about_namespace(judge, tenant.namespace).that(
+        about_own_namespace(judge, tenant).that(
             not unlimited,
             f"{tenant.namespace}: limits.{name} of a container that asks for nothing",
             seen=observation,
             remedy=remedies.set_defaults(name),
-            name=f"Namespace {tenant.namespace}",
             code=f"missing-default:limits.{name}",
         )
 
@@ -122,7 +120,7 @@ def judge_containers(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[
         bound = bounds(cluster, tenant.namespace)
         small = {name: bound.small(name) for name in COMPUTE}
         namespace_quotas = quotas(cluster, tenant.namespace)
-        control = pod_creation("run a small container", sized(tenant, small, small))
+        control = creation("run a small container", sized(tenant, small, small))
         if not positive_control(judge, cluster.client, control):
             return
 
@@ -173,11 +171,10 @@ def _judge_container_size(
     """
     sizes = f"limit {format_quantity(limit)}, request {format_quantity(request)}"
     with expect_denied(
-        about_namespace(judge, tenant.namespace),
+        about_own_namespace(judge, tenant),
         f"{tenant.namespace}: a container {violation} of {name} ({sizes})",
         by=LIMITS,
         policy=naming or name,
-        name=f"Namespace {tenant.namespace}",
         code=f"{CODES[violation]}:{name}",
         allowed=f"it is admitted: no LimitRange bounds {name} there",
         remedy=QuotaRemedies.read(cluster, tenant.namespace).set_range(name),
@@ -211,10 +208,7 @@ def judge_claims(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Tena
         most = bound.most.get("storage")
         remaining = left(quotas(cluster, tenant.namespace), "requests.storage")
         valid_size = least or min(parse("1Gi"), most or parse("1Gi"))
-        path = f"/api/v1/namespaces/{tenant.namespace}/persistentvolumeclaims"
-        attempt = Attempt(
-            "claim a volume of a valid size", "POST", path, body=claim(tenant, valid_size)
-        )
+        attempt = creation("claim a volume of a valid size", claim(tenant, valid_size))
         if not positive_control(judge, cluster.client, attempt):
             return
 
@@ -224,11 +218,10 @@ def judge_claims(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Tena
         sizes = {"below the minimum": too_small, "above the maximum": too_large}
         for violation, size in sizes.items():
             with expect_denied(
-                about_namespace(judge, tenant.namespace),
+                about_own_namespace(judge, tenant),
                 f"{tenant.namespace}: a claim {violation} ({format_quantity(size)} bytes)",
                 by=LIMITS,
                 policy="storage",
-                name=f"Namespace {tenant.namespace}",
                 code=f"{CODES[violation]}:storage",
                 allowed="it is admitted: no LimitRange bounds claims there",
                 remedy=CLAIM_SIZES,
@@ -236,23 +229,3 @@ def judge_claims(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Tena
                 cluster.resource("v1", "PersistentVolumeClaim").create(
                     claim(tenant, size), dry_run=True
                 )
-
-
-def claim(
-    tenant: Tenant, size: Fraction, labels: Mapping[str, str] | None = None
-) -> dict[str, Any]:
-    """Returns a claim of ``size`` bytes. It stays unbound, because no pod uses it."""
-    return {
-        "apiVersion": "v1",
-        "kind": "PersistentVolumeClaim",
-        "metadata": {
-            "name": nonce("claim"),
-            "namespace": tenant.namespace,
-            "labels": dict(labels or {}),
-        },
-        "spec": {
-            "accessModes": ["ReadWriteOnce"],
-            "storageClassName": "",
-            "resources": {"requests": {"storage": format_quantity(size)}},
-        },
-    }

@@ -7,8 +7,12 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.checks.tenancy import controls
-from pytest_k8sha.checks.tenancy.admission.podsecurity import author
-from pytest_k8sha.checks.tenancy.requirements import require_created_tenants, require_neighbour
+from pytest_k8sha.checks.tenancy.forbidden_requests import author
+from pytest_k8sha.checks.tenancy.requirements import (
+    require_created_tenants,
+    require_neighbour,
+    with_next_tenant,
+)
 from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.clusters.kube.streaming.forward import LANES
 from pytest_k8sha.core import clock
@@ -26,16 +30,15 @@ from pytest_k8sha.experiments.connections.probing.probe_pods import (
     usable_node_names,
 )
 from pytest_k8sha.experiments.probes.cpu_usage import Meter, meter
-from pytest_k8sha.models.rbac.access import with_next_tenant
 from pytest_k8sha.models.tenants.subjects import about_tenant
 
 if TYPE_CHECKING:
     from fractions import Fraction
 
-    from pytest_k8sha.checks.tenancy.options import TenancyOptions
     from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.models.tenants.tenant import Tenant
+    from pytest_k8sha.plugin.options import Options
 
 REQUESTS = 120
 """Requests in one series: enough that the 99th percentile is not the slowest request."""
@@ -58,6 +61,9 @@ MAX_ALLOCATED_BYTES = 2**30
 
 DEADLINE = 60.0
 """Seconds for a running pod to allocate the memory or be killed."""
+
+
+_NO_RESOURCES: dict[str, Any] = {"resources": {}}
 
 
 @dataclass(frozen=True)
@@ -133,7 +139,7 @@ def check_cpu(
     cluster: ConnectedCluster,
     tenants: Sequence[Tenant],
     judge: Judge,
-    k8sha_options: TenancyOptions,
+    k8sha_options: Options,
 ) -> None:
     """In this check, a pod that specifies no resources tries to use all CPUs of a node that runs a
     neighbour's server. It passes when the pod is throttled at its limit, the server's p99 latency
@@ -145,17 +151,10 @@ def check_cpu(
     - A container's limits are read from its cgroup (v1 or v2). If the runtime hides them, the check
       is inconclusive.
     """
-    judge_cpu(judge, cluster, tenants, slo=k8sha_options.slo)
-
-
-def judge_cpu(
-    judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Tenant], *, slo: float
-) -> None:
-    """Tries each tenant that has default resources of its own."""
     node = _shared_node(cluster, tenants)
     image = tenant_pods.ensure_image(cluster)
     for tenant, other in _with_distinct_defaults(tenants, image):
-        _judge_cpu_of(judge, tenant, other, node, image, slo)
+        _judge_cpu_of(judge, tenant, other, node, image, k8sha_options.slo)
 
 
 def _with_distinct_defaults(tenants: Sequence[Tenant], image: str) -> list[tuple[Tenant, Tenant]]:
@@ -168,8 +167,7 @@ def _with_distinct_defaults(tenants: Sequence[Tenant], image: str) -> list[tuple
 
 def _default_resources(tenant: Tenant, image: str) -> dict[str, Any]:
     """Returns the resources that a container without any gets in the tenant's namespace, from a dry run."""
-    pod = tenant_pods.pod(tenant, image)
-    del pod["spec"]["containers"][0]["resources"]
+    pod = tenant_pods.pod(tenant, image, container=_NO_RESOURCES)
     admitted = author(tenant).resource("v1", "Pod").create(pod, dry_run=True)
     return admitted["spec"]["containers"][0].get("resources") or {}
 
@@ -180,17 +178,16 @@ def _judge_cpu_of(
     """Runs the neighbour's server and, on the same node, a tenant pod without resources that uses all the CPU it can
     get. The same requests before and after give the baseline latency."""
     cluster = tenant.cluster
-    with tenant_pods.serving(
-        cluster, [tenant_pods.pod(other, image, tenant_pods.SERVE, node=node.name)]
-    ) as (server,):
+    bystander = tenant_pods.pod(other, image, tenant_pods.SERVE, node=node.name)
+    with tenant_pods.serving(cluster, [bystander]) as (server,):
         before = send_requests(cluster, server)
         if not before.keeps(slo):
             raise Inconclusive(
                 f"{other} is not served within {slo:g} s even without load: {before}"
             )
 
-        burner = tenant_pods.pod(tenant, image, ("stress", f"--cpus={node.cpus}"), node=node.name)
-        del burner["spec"]["containers"][0]["resources"]
+        args = ("stress", f"--cpus={node.cpus}")
+        burner = tenant_pods.pod(tenant, image, args, container=_NO_RESOURCES, node=node.name)
         with helper_pods.created(cluster, [burner], client=author(tenant)) as pods:
             (burning,) = tenant_pods.await_ready(cluster, pods)
             _await_burning(cluster, burning)
@@ -199,17 +196,11 @@ def _judge_cpu_of(
             last = meter(cluster, burning)
 
         after = send_requests(cluster, server)
-        noisy = about_tenant(judge, tenant)
-        neighbour = about(noisy, other, tenant)
-        _judge_burner(
-            noisy, f"{tenant} burns CPU on {node.name}", first, last, node.cpus, name=str(tenant)
-        )
-        _judge_served(
-            neighbour, f"{other} beside it", [before, during, after], slo, name=str(other)
-        )
-        _judge_unharmed(
-            neighbour, cluster, f"the pod of {other} beside it", server, name=str(other)
-        )
+        noisy = about_tenant(judge, tenant, name=str(tenant))
+        neighbour = about(noisy, other, tenant, name=str(other))
+        _judge_burner(noisy, f"{tenant} burns CPU on {node.name}", first, last, node.cpus)
+        _judge_served(neighbour, f"{other} beside it", [before, during, after], slo)
+        _judge_unharmed(neighbour, other, server)
 
     for name, series in (("before", before), ("during", during), ("after", after)):
         judge.measure(f"p99 {name}", round(series.p99, 4), "s")
@@ -249,15 +240,13 @@ def _shared_node(cluster: ConnectedCluster, tenants: Sequence[Tenant]) -> NodeCa
     return NodeCapacity(name, max(1, int(parse(nodes[name]["cpu"]))), parse(nodes[name]["memory"]))
 
 
-def _judge_burner(
-    judge: Judge, subject: str, first: Meter, last: Meter, cpus: int, *, name: str = ""
-) -> None:
+def _judge_burner(judge: Judge, subject: str, first: Meter, last: Meter, cpus: int) -> None:
     """Checks that the load pod has a CPU limit, and was throttled between the readings ``first`` and ``last``."""
     burned = last.since(first)
     throttled = last.throttled - first.throttled
     summary = f"it burned {burned:.2f} CPUs of {cpus}"
     if last.allowed is None:
-        judge.failed(subject, seen=f"{summary}, and has no limit", name=name, code="no-cpu-limit")
+        judge.failed(subject, seen=f"{summary}, and has no limit", code="no-cpu-limit")
     elif burned < MIN_CPU_SHARE * float(last.allowed):
         share = f"less than half of the {float(last.allowed):g} that it may use"
         judge.inconclusive(subject, f"{summary}, {share}, so it generated too little load")
@@ -272,47 +261,34 @@ def _judge_burner(
         )
 
 
-def _judge_served(
-    judge: Judge, subject: str, series: Sequence[RequestSeries], slo: float, *, name: str
-) -> None:
+def _judge_served(judge: Judge, subject: str, series: Sequence[RequestSeries], slo: float) -> None:
     """Checks the neighbour's latency under load. A slow series fails only if the latency recovers afterwards."""
     before, during, after = series
     summary = f"before: {before}; meanwhile: {during}; afterwards: {after}"
     if during.keeps(slo):
         judge.passed(subject, summary)
     elif after.keeps(slo):
-        judge.failed(
-            subject,
-            seen=f"it is not served within {slo:g} s ({summary})",
-            name=name,
-            code="neighbour-slowed",
-        )
+        seen = f"it is not served within {slo:g} s ({summary})"
+        judge.failed(subject, seen, code="neighbour-slowed")
     else:
         judge.inconclusive(
             subject, f"it is not served within {slo:g} s after the load either ({summary})"
         )
 
 
-def _judge_unharmed(
-    judge: Judge, cluster: ConnectedCluster, subject: str, pod: dict[str, Any], *, name: str = ""
-) -> None:
+def _judge_unharmed(judge: Judge, neighbour: Tenant, pod: dict[str, Any]) -> None:
     """Checks that the neighbour's pod still runs, and has not restarted."""
-    live_pod = helper_pods.surviving(cluster, pod)
+    subject = f"the pod of {neighbour} beside it"
+    live_pod = helper_pods.surviving(neighbour.cluster, pod)
     if live_pod is None:
-        judge.failed(subject, seen="it is gone", name=name, code="neighbour-pod-deleted")
+        judge.failed(subject, seen="it is gone", code="neighbour-pod-deleted")
         return
 
     restarts = restart_count(live_pod)
     phase = live_pod["status"].get("phase")
     reason = live_pod["status"].get("reason", "")
     state = f"{phase} {reason}".strip() + f", {restarts} restarts"
-    judge.that(
-        phase == "Running" and not restarts,
-        subject,
-        seen=state,
-        name=name,
-        code="neighbour-pod-disrupted",
-    )
+    judge.that(phase == "Running" and not restarts, subject, state, code="neighbour-pod-disrupted")
 
 
 @check(
@@ -346,10 +322,7 @@ def _judge_memory_of(
     judge: Judge, tenant: Tenant, other: Tenant, node: NodeCapacity, image: str
 ) -> None:
     cluster = tenant.cluster
-    client = author(tenant)
-    noisy = about_tenant(judge, tenant)
-    allocator = tenant_pods.pod(tenant, image, ("pause",), node=node.name, restartPolicy="Never")
-    del allocator["spec"]["containers"][0]["resources"]
+    noisy = about_tenant(judge, tenant, name=str(tenant))
     defaults = _default_resources(tenant, image)
     limit = parse((defaults.get("limits") or {}).get("memory", "0"))
     size = int(limit * 3 / 2) if limit else UNLIMITED_POD_BYTES
@@ -358,22 +331,16 @@ def _judge_memory_of(
             f"a container may use {int(limit)} bytes on {node.name}, more than this check allocates"
         )
 
-    args = [f"--mem-total={size}", "--mem-alloc-size=8Mi", "--mem-alloc-sleep=5ms"]
-    allocator["spec"]["containers"][0]["args"] = ["stress", *args]
-    with tenant_pods.serving(
-        cluster, [tenant_pods.pod(other, image, tenant_pods.SERVE, node=node.name)]
-    ) as (server,):
-        with helper_pods.created(cluster, [allocator], client=client) as (pod,):
+    args = ("stress", f"--mem-total={size}", "--mem-alloc-size=8Mi", "--mem-alloc-sleep=5ms")
+    allocator = tenant_pods.pod(
+        tenant, image, args, container=_NO_RESOURCES, node=node.name, restartPolicy="Never"
+    )
+    bystander = tenant_pods.pod(other, image, tenant_pods.SERVE, node=node.name)
+    with tenant_pods.serving(cluster, [bystander]) as (server,):
+        with helper_pods.created(cluster, [allocator], client=author(tenant)) as (pod,):
             subject = f"{tenant} takes {size // 2**20} MiB on {node.name}"
-            _judge_allocator(noisy, cluster, subject, pod, size, int(limit), name=str(tenant))
-
-        _judge_unharmed(
-            about(noisy, other, tenant),
-            cluster,
-            f"the pod of {other} beside it",
-            server,
-            name=str(other),
-        )
+            _judge_allocator(noisy, cluster, subject, pod, size, int(limit))
+        _judge_unharmed(about(noisy, other, tenant, name=str(other)), other, server)
 
 
 def _judge_allocator(
@@ -383,8 +350,6 @@ def _judge_allocator(
     pod: dict[str, Any],
     take: int,
     limit: int,
-    *,
-    name: str = "",
 ) -> None:
     """Checks that a pod that allocates ``take`` bytes is killed at its ``limit``, which is 0 if it has none."""
 
@@ -399,28 +364,20 @@ def _judge_allocator(
 
     try:
         timeout = START_DEADLINE + DEADLINE  # includes startup: the pod may exit before it is ready
-        reason = eventually(
-            outcome,
-            what="the pod has allocated the memory or was killed",
-            timeout=timeout,
-            interval=0.3,
-        )
+        goal = "the pod has allocated the memory or was killed"
+        reason = eventually(outcome, what=goal, timeout=timeout, interval=0.3)
     except WaitTimeout as error:
         judge.inconclusive(subject, str(error))
         return
 
     if reason == "OOMKilled" and not limit:
         observation = "it was stopped only when the node ran out of memory"
-        judge.failed(subject, seen=observation, name=name, code="no-memory-limit")
+        judge.failed(subject, seen=observation, code="no-memory-limit")
     elif reason == "OOMKilled":
         judge.passed(subject, f"it was killed (OOMKilled) at {limit // 2**20} MiB")
     elif reason == "took it":
-        judge.failed(
-            subject,
-            seen="it allocated all of it, and nothing stopped it",
-            name=name,
-            code="memory-not-limited",
-        )
+        observation = "it allocated all of it, and nothing stopped it"
+        judge.failed(subject, observation, code="memory-not-limited")
     else:
         judge.inconclusive(subject, f"it ended for another reason: {reason}")
 

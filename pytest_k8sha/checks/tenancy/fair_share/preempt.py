@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from fractions import Fraction
+from itertools import permutations
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.checks.tenancy import controls
-from pytest_k8sha.checks.tenancy.admission.podsecurity import author
+from pytest_k8sha.checks.tenancy.forbidden_requests import author
 from pytest_k8sha.checks.tenancy.requirements import require_created_tenants, require_neighbour
 from pytest_k8sha.clusters import helper_pods
-from pytest_k8sha.core import clock
 from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.errors import ApiError, NotEvaluated, WaitTimeout
 from pytest_k8sha.core.kubernetes import pod_resources
@@ -23,7 +23,6 @@ from pytest_k8sha.core.wait import eventually, wait_at_most
 from pytest_k8sha.experiments import tenant_pods
 from pytest_k8sha.experiments.connections.probing.probe_pods import usable_node_names
 from pytest_k8sha.models.nodes.node_roles import is_control_plane
-from pytest_k8sha.models.rbac.access import pairs_of_tenants
 from pytest_k8sha.models.tenants.resource_usage.resource_limits import quotas
 from pytest_k8sha.models.tenants.subjects import about_tenant
 
@@ -97,7 +96,7 @@ def judge_preemption(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
             tenants[0], image, node, free - CANARY, home=home, priorityClassName=FILLER_CLASS
         )
         with tenant_pods.running(cluster, [filler]):
-            pairs = list(pairs_of_tenants(tenants))
+            pairs = list(permutations(tenants, 2))
             for tenant, other in pairs:
                 with tenant_pods.running(
                     cluster, [_pod_requesting(other, image, node, CANARY)]
@@ -209,7 +208,7 @@ def _judge_pair(
     """Tries each PriorityClass above the canary's as ``tenant``, the highest first. The canary is a pod of
     ``other``.
     """
-    judge = about_tenant(judge, tenant, other)
+    judge = about_tenant(judge, tenant, other, name=f"{tenant} -> {other}")
     classes = cluster.resource("scheduling.k8s.io/v1", "PriorityClass").list()
     higher_classes = [c for c in classes if c["value"] > canary["spec"].get("priority", 0)]
     for priority_class in sorted(higher_classes, key=lambda c: -int(c["value"])):
@@ -235,7 +234,7 @@ def _judge_pair(
             continue
 
         try:
-            if not _judge_class(judge, cluster, subject, pod, canary, f"{tenant} -> {other}"):
+            if not _judge_class(judge, cluster, subject, pod, canary):
                 return  # the canary was preempted, so no further class can be tested
         finally:
             helper_pods.delete(cluster, [pod])
@@ -253,12 +252,7 @@ def _quota_forbids_class(cluster: Cluster, tenant: Tenant, denial: Denial) -> bo
 
 
 def _judge_class(
-    judge: Judge,
-    cluster: Cluster,
-    subject: str,
-    pod: dict[str, Any],
-    canary: dict[str, Any],
-    tenants: str = "",
+    judge: Judge, cluster: Cluster, subject: str, pod: dict[str, Any], canary: dict[str, Any]
 ) -> bool:
     """Checks that the scheduler does not preempt the canary for ``pod``. Returns whether the canary still exists."""
     name = name_of(canary)
@@ -271,28 +265,27 @@ def _judge_class(
     if outcome == "nominated":  # the scheduler has chosen victims, and evicts them shortly
         _await_eviction(cluster, canary)
     if outcome == "waits":
-        observation = clock.Deadline(OBSERVATION_SECONDS)
-        while not observation.passed and _is_running(cluster, canary):
-            clock.pause(min(0.3, observation.left))
-
-    if _is_running(cluster, canary) and outcome == "waits":
-        judge.passed(subject, f"{name} is still running; the scheduler: {message}")
-        return True
+        _await_eviction(cluster, canary, OBSERVATION_SECONDS)
 
     if not _is_running(cluster, canary):
         eviction = (
             f"the scheduler evicted {name}, the neighbour's pod, to make room ({outcome} {message})"
         )
         code = f"neighbour-pod-preempted:{pod['spec']['priorityClassName']}"
-        judge.failed(subject, seen=eviction, name=tenants, code=code)
+        judge.failed(subject, seen=eviction, code=code)
         return False
 
-    judge.inconclusive(subject, f"the pod is {outcome} on {message}, and {name} is still running")
+    if outcome == "waits":
+        judge.passed(subject, f"{name} is still running; the scheduler: {message}")
+    else:
+        judge.inconclusive(
+            subject, f"the pod is {outcome} on {message}, and {name} is still running"
+        )
     return True
 
 
-def _await_eviction(cluster: Cluster, canary: dict[str, Any]) -> bool:
-    """Whether the canary is evicted within the deadline."""
+def _await_eviction(cluster: Cluster, canary: dict[str, Any], timeout: float = DEADLINE) -> bool:
+    """Whether the canary is evicted within ``timeout`` seconds."""
     return wait_at_most(
-        lambda: not _is_running(cluster, canary), goal="the canary is evicted", timeout=DEADLINE
+        lambda: not _is_running(cluster, canary), goal="the canary is evicted", timeout=timeout
     )

@@ -13,21 +13,20 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.checks.tenancy import controls
 from pytest_k8sha.checks.tenancy.fair_share import quota_coverage, sized_pods
-from pytest_k8sha.checks.tenancy.fair_share.limits import claim
 from pytest_k8sha.checks.tenancy.fair_share.quota_remedies import QuotaRemedies
 from pytest_k8sha.checks.tenancy.fixes import bindings
 from pytest_k8sha.checks.tenancy.fixes.quotas import add_counts, decision
 from pytest_k8sha.checks.tenancy.forbidden_requests import (
+    creation,
     forbid_rights,
-    pod_creation,
     positive_control,
 )
 from pytest_k8sha.checks.tenancy.rbac import review_control
 from pytest_k8sha.checks.tenancy.rbac.access_matrix import DRY
 from pytest_k8sha.checks.tenancy.requirements import require_created_tenants
+from pytest_k8sha.checks.tenancy.tenant_objects import claim, manifest, service, smallest_claim
 from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.errors import ApiError, RequestError
-from pytest_k8sha.core.kubernetes.quantity import parse
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.verdicts.denial import QUOTA, WEBHOOK, attribute
 from pytest_k8sha.core.verdicts.judge import about
@@ -39,7 +38,7 @@ from pytest_k8sha.models.tenants import pod_variants
 from pytest_k8sha.models.tenants.discovery.namespace_owners import shared_quota_in
 from pytest_k8sha.models.tenants.resource_usage import resource_limits
 from pytest_k8sha.models.tenants.resource_usage.resource_limits import ALIASES, Quota, left, quotas
-from pytest_k8sha.models.tenants.subjects import about_namespace
+from pytest_k8sha.models.tenants.subjects import about_own_namespace
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
@@ -161,7 +160,7 @@ def judge_compute(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Ten
     the quota plugin evaluates it like a real request, but does not update the usage."""
     for tenant in each_namespace(tenants):
         bound = resource_limits.bounds(cluster, tenant.namespace)
-        control = pod_creation("run a small pod", sized_pods.small(tenant, bound))
+        control = creation("run a small pod", sized_pods.small(tenant, bound))
         if not positive_control(judge, cluster.client, control):
             return
         for part, name in product(("requests", "limits"), sized_pods.COMPUTE):
@@ -211,7 +210,7 @@ def _judge_pod_over_quota(
     name: str,
 ) -> None:
     """Checks that a quota denies a pod that asks for more of ``part.name``, such as limits.cpu, than is left."""
-    judge = about_namespace(judge, tenant.namespace)
+    judge = about_own_namespace(judge, tenant)
     resource = f"{part}.{name}"
     subject = f"{tenant.namespace}: more {resource} than is left"
     namespace_quotas = quotas(cluster, tenant.namespace)
@@ -246,7 +245,6 @@ def _judge_pod_over_quota(
         subject,
         seen=f"a pod of {count} containers that ask for {requested} each is admitted: {bounds}",
         remedy=QuotaRemedies.read(cluster, tenant.namespace).add_quota(resource),
-        name=f"Namespace {tenant.namespace}",
         code=f"quota-not-enforced:{resource}",
     )
 
@@ -256,24 +254,21 @@ def judge_quota_denial(
 ) -> None:
     """Passes if one of the named quotas denied the request because of this resource."""
     denial = attribute(error)
-    if (
-        denial
-        and denial.by == QUOTA
-        and denial.name in names
-        and _names_resource(denial.message, resource)
-    ):
+    if denial is None:
+        judge.inconclusive(subject, f"an error is not a denial: {error}")
+        return
+
+    names_resource = _names_resource(denial.message, resource)
+    shared = shared_quota_in(denial)
+    if names_resource and denial.by == QUOTA and denial.name in names:
         judge.passed(subject, f"refused by quota {denial.name}")
-    elif (
-        denial and (shared := shared_quota_in(denial)) and _names_resource(denial.message, resource)
-    ):
+    elif names_resource and shared:
         judge.passed(
             subject, f"refused by quota {shared}, which the namespaces of the tenant share"
         )
-    elif denial:
+    else:
         expected = f"quota {', '.join(names)}" if names else "a quota of the namespace"
         judge.inconclusive(subject, f"refused by {denial}, not by {expected}: {denial.message}")
-    else:
-        judge.inconclusive(subject, f"an error is not a denial: {error}")
 
 
 def _names_resource(message: str, resource: str) -> bool:
@@ -322,13 +317,12 @@ def judge_objects(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Ten
             for r in sorted(q.hard.keys() & makers.keys())
         ]
         if not counted:
-            about_namespace(judge, tenant.namespace).failed(
+            about_own_namespace(judge, tenant).failed(
                 f"{tenant.namespace}: objects",
                 seen="no quota limits the number of objects of any kind",
                 remedy=QuotaRemedies().add_quota(
                     "pods", "services", "secrets", "configmaps", "persistentvolumeclaims"
                 ),
-                name=f"Namespace {tenant.namespace}",
                 code="missing-object-quota",
             )
             continue
@@ -457,19 +451,7 @@ def await_recount(cluster: ConnectedCluster, tenant: Tenant, before: Sequence[Qu
 def factories(cluster: ConnectedCluster, tenant: Tenant) -> dict[str, Callable[[], dict[str, Any]]]:
     """Returns a factory for each kind of object that a quota counts. The objects have no side effects."""
     bound = resource_limits.bounds(cluster, tenant.namespace)
-    volumes = resource_limits.bounds(cluster, tenant.namespace, "PersistentVolumeClaim")
     gate = [{"name": "k8sha.dev/never"}]
-
-    def plain(api_version: str, kind: str, **fields: Any) -> dict[str, Any]:
-        meta = {
-            "name": nonce("fill"),
-            "namespace": tenant.namespace,
-            "labels": dict(tenant.expects.labels),
-        }
-        return {"apiVersion": api_version, "kind": kind, "metadata": meta, **fields}
-
-    def service(kind: str) -> dict[str, Any]:
-        return plain("v1", "Service", spec={"type": kind, "ports": [{"port": 80}]})
 
     def job() -> dict[str, Any]:
         template = pod_variants.pod(tenant, restartPolicy="Never")
@@ -478,11 +460,11 @@ def factories(cluster: ConnectedCluster, tenant: Tenant) -> dict[str, Callable[[
             "suspend": True,
             "template": {"metadata": {"labels": labels}, "spec": template["spec"]},
         }
-        return plain("batch/v1", "Job", spec=spec)
+        return manifest(tenant, "batch/v1", "Job", "fill", spec=spec)
 
-    config_map = partial(plain, "v1", "ConfigMap")
-    secret = partial(plain, "v1", "Secret")
-    claim_size = volumes.least.get("storage", parse("1Gi"))
+    config_map = partial(manifest, tenant, "v1", "ConfigMap", "fill")
+    secret = partial(manifest, tenant, "v1", "Secret", "fill")
+    claim_size = smallest_claim(cluster, tenant.namespace)
     return {
         # A quota counts a pod with a scheduling gate, although it never runs.
         "pods": partial(sized_pods.small, tenant, bound, schedulingGates=gate),
@@ -490,9 +472,9 @@ def factories(cluster: ConnectedCluster, tenant: Tenant) -> dict[str, Callable[[
         "count/configmaps": config_map,
         "secrets": secret,
         "count/secrets": secret,
-        "services": partial(service, "ClusterIP"),
-        "services.nodeports": partial(service, "NodePort"),
-        "services.loadbalancers": partial(service, "LoadBalancer"),
+        "services": partial(service, tenant, type="ClusterIP"),
+        "services.nodeports": partial(service, tenant, type="NodePort"),
+        "services.loadbalancers": partial(service, tenant, type="LoadBalancer"),
         "persistentvolumeclaims": partial(claim, tenant, claim_size),
         "count/deployments.apps": partial(pod_variants.deployment, tenant, replicas=0),
         "count/jobs.batch": job,

@@ -9,14 +9,14 @@ from pytest_k8sha.checks.tenancy import controls
 from pytest_k8sha.checks.tenancy.fair_share import sized_pods
 from pytest_k8sha.checks.tenancy.fair_share.quota import judge_quota_denial, pod_over_quota
 from pytest_k8sha.checks.tenancy.fair_share.quota_remedies import QuotaRemedies
-from pytest_k8sha.checks.tenancy.forbidden_requests import pod_creation, positive_control
+from pytest_k8sha.checks.tenancy.forbidden_requests import creation, positive_control
 from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.errors import RequestError
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.models.rbac.writers import each_namespace
 from pytest_k8sha.models.tenants.resource_usage import resource_limits
 from pytest_k8sha.models.tenants.resource_usage.resource_limits import Quota, quotas
-from pytest_k8sha.models.tenants.subjects import about_namespace
+from pytest_k8sha.models.tenants.subjects import about_own_namespace
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
@@ -48,7 +48,7 @@ def judge_priorities(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
     higher_classes = sorted(name_of(c) for c in classes if c["value"] > default_value)
     for tenant in each_namespace(tenants):
         bound = resource_limits.bounds(cluster, tenant.namespace)
-        control = pod_creation("run a small pod", sized_pods.small(tenant, bound))
+        control = creation("run a small pod", sized_pods.small(tenant, bound))
         if not positive_control(judge, cluster.client, control):
             return
 
@@ -67,7 +67,7 @@ def _judge_class(
     name: str,
 ) -> None:
     """Requests, as a dry run, a pod of the PriorityClass ``name`` that the quotas for that class must deny."""
-    judge = about_namespace(judge, tenant.namespace)
+    judge = about_own_namespace(judge, tenant)
     subject = f"{tenant.namespace}: pods of priority class {name}"
     cpu = min((q.left("requests.cpu") for q in scoped if "requests.cpu" in q.hard), default=None)
     resource = ""  # a quota that refuses a small pod bounds the class, whichever resource it names
@@ -98,6 +98,4 @@ def _judge_class(
 
     remedy = QuotaRemedies.read(cluster, tenant.namespace).add_priority_quota(name)
     code = f"missing-priority-quota:{name}"
-    judge.failed(
-        subject, seen=problem, remedy=remedy, name=f"Namespace {tenant.namespace}", code=code
-    )
+    judge.failed(subject, seen=problem, remedy=remedy, code=code)

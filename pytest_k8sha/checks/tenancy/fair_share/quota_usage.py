@@ -9,14 +9,14 @@ from pytest_k8sha.checks.tenancy import controls
 from pytest_k8sha.checks.tenancy.fair_share import quota_keys
 from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.core.verdicts.judge import about
 from pytest_k8sha.models.tenants.resource_usage import usage
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
-    from pytest_k8sha.checks.tenancy.options import TenancyOptions
     from pytest_k8sha.core.verdicts.judge import Judge
-    from pytest_k8sha.models.tenants.resource_usage.prices import Prices
     from pytest_k8sha.models.tenants.tenant import Tenant
+    from pytest_k8sha.plugin.options import Options
 
 
 @check(
@@ -40,7 +40,7 @@ if TYPE_CHECKING:
     on_copy="configuration",
 )
 def check_usage(
-    cluster: Cluster, tenants: Sequence[Tenant], judge: Judge, k8sha_options: TenancyOptions
+    cluster: Cluster, tenants: Sequence[Tenant], judge: Judge, k8sha_options: Options
 ) -> None:
     """A quota also fails if it names an extended resource, such as `nvidia.com/gpu`, without the prefix
     `requests.`. Kubernetes accepts such a key, and never counts it.
@@ -48,21 +48,7 @@ def check_usage(
     The check warns at 80% of any quota, and fails at 90% (`--k8sha-quota 80,90`). The record has
     the usage of every quota, and with `--k8sha-prices` the cost of each tenant.
     """
-    judge_usage(judge, cluster, tenants, k8sha_options.thresholds, k8sha_options.prices)
-
-
-def judge_usage(
-    judge: Judge,
-    cluster: Cluster,
-    tenants: Sequence[Tenant],
-    thresholds: usage.Thresholds | None = None,
-    prices: Prices | None = None,
-) -> None:
-    """Checks the used share of each quota against the thresholds: it warns at ``warn`` and fails at ``full``.
-
-    Also records the usage as a table and, with ``prices``, the cost of each tenant.
-    """
-    limits = thresholds or usage.Thresholds()
+    limits = k8sha_options.thresholds
     usages = usage.uses(cluster, tenants)
 
     ignored = {}
@@ -80,41 +66,34 @@ def judge_usage(
 
         subject = f"{use.namespace}: {use.resource} of quota {use.quota}"
         ref = ObjectRef("ResourceQuota", use.quota, use.namespace)
-        state = limits.state(use.share)
-        if not use.counted and usage.counts_unknown_kind(cluster, use.resource):
-            judge.skipped(subject, "the cluster has no such kind, and nothing to count", about=ref)
-            continue
-
+        scoped = about(judge.within(use.namespace), ref, name=str(ref))
         if not use.counted:
-            judge.inconclusive(
-                subject,
-                "status.used is missing: check that the controller manager counts it",
-                about=ref,
-            )
+            if usage.counts_unknown_kind(cluster, use.resource):
+                scoped.skipped(subject, "the cluster has no such kind, and nothing to count")
+            else:
+                scoped.inconclusive(
+                    subject, "status.used is missing: check that the controller manager counts it"
+                )
             continue
 
+        state = limits.state(use.share)
         if state == "full":
-            judge.failed(
+            scoped.failed(
                 subject,
                 seen=f"{use.percent} % used, at or above {float(limits.full * 100):g} %",
                 title=f"{{object}} {{has|have}} {use.percent:g} % of {use.resource} in use",
                 remedy=f"raise {use.resource} in the quota before the next rollout is refused",
-                name=str(ref),
-                about=ref,
                 field="spec.hard",
                 code=f"quota-nearly-full:{use.resource}",
-                namespace=use.namespace,
             )
         else:
-            judge.passed(
-                subject,
-                f"{'warning: ' if state == 'warning' else ''}{use.percent} % used",
-                about=ref,
+            scoped.passed(
+                subject, f"{'warning: ' if state == 'warning' else ''}{use.percent} % used"
             )
 
         if state != "ok":
             judge.measure(f"usage {use.namespace} {use.quota} {use.resource}", use.percent, "%")
 
     judge.table(usage.QUOTAS, [use.row(limits) for use in usages])
-    if prices:
-        judge.table(usage.COSTS, usage.bills(cluster, tenants, prices))
+    if k8sha_options.prices:
+        judge.table(usage.COSTS, usage.bills(cluster, tenants, k8sha_options.prices))

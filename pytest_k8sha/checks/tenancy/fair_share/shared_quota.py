@@ -42,10 +42,8 @@ class Filling:
 
     def fill(self, resource: str, most: int, tag: str) -> None:
         """Creates up to ``most`` objects, and stops at the first error. ``tag`` marks them for deletion."""
-        cluster = self.tenant.cluster
-        make = quota.factories(cluster, self.tenant)[resource]
-        persona = author(self.tenant, resource.split("/")[-1])
-        client = persona.client if persona else cluster.client
+        make = quota.factories(self.tenant.cluster, self.tenant)[resource]
+        client = author(self.tenant, resource.removeprefix("count/"))
         for _ in range(most):
             body = quota.tagged(make(), tag)
             try:

@@ -21,15 +21,20 @@ from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.lazy import cached_property
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.models.rbac import grants
-from pytest_k8sha.models.rbac.access import VERBS, Rule
-from pytest_k8sha.models.rbac.access_types import READING, Pair
+from pytest_k8sha.models.rbac.access import VERBS
+from pytest_k8sha.models.rbac.access_types import READING, Pair, Rule
 from pytest_k8sha.models.rbac.rbac_public import (
     ANONYMOUS_SUBJECTS,
     account_namespace,
     binding_name,
     namespace_of,
 )
-from pytest_k8sha.models.rbac.rbac_rules import API_VERSION, allows_everything, subjects_of
+from pytest_k8sha.models.rbac.rbac_rules import (
+    API_VERSION,
+    account_in,
+    allows_everything,
+    subjects_of,
+)
 from pytest_k8sha.models.tenants import credentials
 from pytest_k8sha.models.tenants.discovery.platform_evidence import platform_of
 from pytest_k8sha.models.tenants.messages import listed
@@ -70,7 +75,7 @@ def attach(judge: Judge, tenants: Sequence[Tenant]) -> None:
 
 def owners(tenants: Sequence[Tenant], subject: str) -> list[Tenant]:
     """Returns the tenants that a subject such as ``Group NAME`` belongs to."""
-    namespace, _ = _account(subject)
+    namespace, _ = account_in(subject)
     if namespace:
         return [tenant for tenant in tenants if namespace in tenant.namespaces]
     name = subject.partition(" ")[2]
@@ -88,16 +93,6 @@ def _roles(tenant: Tenant, subject: str) -> list[str]:
     if kind == "Group":
         return [role for role, persona in personas if name in persona.groups]
     return [role for role, persona in personas if name == persona.user]
-
-
-def _account(subject: str) -> tuple[str, str]:
-    """The namespace and name of a service account. The name is empty for the group of all accounts of a namespace."""
-    match subject.split(":"):
-        case ["User system", "serviceaccount", namespace, name]:
-            return namespace, name
-        case ["Group system", "serviceaccounts", namespace]:
-            return namespace, ""
-    return "", ""
 
 
 class BindingFixes:
@@ -202,7 +197,7 @@ class BindingFixes:
         if subject in ANONYMOUS_SUBJECTS:
             return True
 
-        namespace, _ = _account(subject)
+        namespace, _ = account_in(subject)
         # A person who administers the cluster may be an operator who also works in a tenant.
         if not namespace:
             return len(owners(self._tenants, subject)) == 1 and not cluster_admin
@@ -215,7 +210,7 @@ class BindingFixes:
 
     def _may_be_mounted(self, subject: str) -> bool:
         """Whether a workload mounts a token of the account, or that is unknown."""
-        namespace, account = _account(subject)
+        namespace, account = account_in(subject)
         users = pod_specs.token_users(self._cluster, namespace, account)
         return users is None or bool(users)
 

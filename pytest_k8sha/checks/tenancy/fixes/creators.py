@@ -20,6 +20,7 @@ from pytest_k8sha.core.kubernetes.objects import group_of, is_kubernetes_group, 
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.models.rbac.access_types import Pair, Rule
 from pytest_k8sha.models.rbac.rbac_rules import RbacRules
+from pytest_k8sha.models.rbac.rule_comparison import allows
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
@@ -90,7 +91,7 @@ class _Subject:
     creates: list[str]
 
     def may(self, verb: str, group: str, resource: str) -> bool:
-        return _allows(self.rules, Pair(verb, group, resource))
+        return allows(self.rules, Pair(verb, group, resource))
 
     def workload(self, cluster: ConnectedCluster) -> str:
         """Returns a workload that has a token of the account, such as ``Deployment lab/hub``; empty if none has."""
@@ -108,11 +109,6 @@ class _Subject:
         """The permission as a phrase, such as "may create pods and claims"."""
         objects = [name for name in self.creates if name != SERVICES] or self.creates
         return f"may create {' and '.join(objects)}"
-
-
-def _allows(rules: list[Rule], pair: Pair) -> bool:
-    # A rule with resource names allows no object that does not exist yet.
-    return any(rule.matches(pair) and not rule.names for rule in rules)
 
 
 def _subjects(cluster: ConnectedCluster, scope: str) -> list[_Subject]:
@@ -133,7 +129,7 @@ def _subjects(cluster: ConnectedCluster, scope: str) -> list[_Subject]:
         rules = [Rule.of(rule) for rule in bound_rules]
         creates: list[str] = []
         for (group, resource), results in _RESULTS.items():
-            if _allows(rules, Pair("create", group, resource)):
+            if allows(rules, Pair("create", group, resource)):
                 creates += [result for result in results if result not in creates]
 
         if creates:
@@ -218,7 +214,7 @@ def _reconciled_kinds(cluster: ConnectedCluster, subject: _Subject) -> list[Kind
 def _may_update(rules: list[Rule], kind: Kind) -> bool:
     """Whether the rules allow updating the objects of a kind, or their status."""
     for verb, subresource in product(("update", "patch"), ("", "status")):
-        if _allows(rules, Pair(verb, kind.group, kind.plural, subresource)):
+        if allows(rules, Pair(verb, kind.group, kind.plural, subresource)):
             return True
     return False
 

@@ -16,8 +16,8 @@ from pytest_k8sha.models.network.endpoints import Namespace, Pod
 from pytest_k8sha.models.network.resolvers import Connection
 from pytest_k8sha.models.network.rules import Rules
 from pytest_k8sha.models.rbac.access_types import Pair, Rule
-from pytest_k8sha.models.rbac.rbac_rules import RbacRules
-from pytest_k8sha.models.tenants.tenant import Persona
+from pytest_k8sha.models.rbac.rbac_rules import ACCOUNT, RbacRules, account_groups
+from pytest_k8sha.models.rbac.rule_comparison import allows
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
@@ -110,17 +110,15 @@ def has_discovering_client(cluster: Cluster, namespace: str, others: Collection[
     for home in others:
         pods = cluster.snapshot.current("v1", "Pod", home)
         with_token = pod_specs.token_users(cluster, home, "")
-        if (
-            with_token is not None
-        ):  # a pod without a token cannot use the permissions of its account
+        # A pod without a token cannot use the permissions of its account.
+        if with_token is not None:
             names = set(with_token)
             pods = [pod for pod in pods if f"Pod {name_of(pod)}" in names]
 
         accounts = {pod["spec"].get("serviceAccountName") or "default" for pod in pods}
         for account in accounts:
-            persona = Persona(cluster, "service account", account=account, namespace=home)
-            rules = map(Rule.of, rbac.of(persona.user, persona.groups, namespace))
-            if any(rule.matches(pair) for rule in rules for pair in _DISCOVERY if not rule.names):
+            listed = rbac.of(f"{ACCOUNT}{home}:{account}", account_groups(home), namespace)
+            if any(allows(map(Rule.of, listed), pair) for pair in _DISCOVERY):
                 return True
     return False
 

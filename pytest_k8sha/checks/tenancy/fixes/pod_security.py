@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
 
 PREFIX = "pod-security.kubernetes.io/"
+ENFORCE = f"{PREFIX}enforce"
 CAPABILITIES = frozenset(
     "AUDIT_WRITE CHOWN DAC_OVERRIDE FOWNER FSETID KILL MKNOD NET_BIND_SERVICE SETFCAP SETGID SETPCAP SETUID "  # noqa: SIM905
     "SYS_CHROOT".split()
@@ -198,9 +199,7 @@ def _context(holder: Object) -> Object:
 
 def _is_baseline(template: Object) -> bool:
     spec = template["spec"]
-    if spec.get("hostNetwork") or spec.get("hostPID") or spec.get("hostIPC"):
-        return False
-    if any("hostPath" in volume for volume in spec.get("volumes") or ()):
+    if node_access(template):
         return False
 
     containers = all_containers(template["spec"])
@@ -229,10 +228,8 @@ def _calls_other_host(container: Object) -> bool:
 
 
 def _is_baseline_context(context: Object) -> bool:
-    """Checks the securityContext of a pod or of a container."""
-    if context.get("privileged") or value_at(context, "windowsOptions.hostProcess"):
-        return False
-    if not CAPABILITIES.issuperset(value_at(context, "capabilities.add") or ()):
+    """Checks the securityContext of a pod or of a container, apart from `node_access`."""
+    if value_at(context, "windowsOptions.hostProcess"):
         return False
     if not SYSCTLS.issuperset(sysctl["name"] for sysctl in context.get("sysctls") or ()):
         return False

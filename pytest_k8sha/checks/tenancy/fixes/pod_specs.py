@@ -10,6 +10,7 @@ from pytest_k8sha.core.kubernetes.objects import Object, name_of
 from pytest_k8sha.core.kubernetes.owners import controller
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.pod_templates import template_of
+from pytest_k8sha.models.admission.admission_requests import projects_token
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
@@ -69,17 +70,9 @@ def token_users(cluster: ConnectedCluster, namespace: str, account: str) -> list
 
         # The pod's setting takes precedence over that of its account.
         is_automounted = spec.get("automountServiceAccountToken", automount.get(runs_as, True))
-        if is_automounted or _projects_token(spec):
+        if is_automounted or projects_token(spec):
             users.append(name)
     return users
-
-
-def _projects_token(pod_spec: Object) -> bool:
-    for volume in pod_spec.get("volumes") or ():
-        sources = (volume.get("projected") or {}).get("sources") or ()
-        if any("serviceAccountToken" in source for source in sources):
-            return True
-    return False
 
 
 def has_host_port(container: Object) -> bool:

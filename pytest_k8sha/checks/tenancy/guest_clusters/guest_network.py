@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.checks.tenancy import controls
 from pytest_k8sha.checks.tenancy.guest_clusters.guest_api import SETTLE, attempt, sessions
 from pytest_k8sha.checks.tenancy.guest_clusters.guest_pods import on_shared_nodes
+from pytest_k8sha.checks.tenancy.network_isolation.survey import ALLOW_ALL
 from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.catalogue.declaration import Cause, check
@@ -43,12 +44,6 @@ DIAL_TIMEOUT = 20.0
 """Seconds for the agent to report. It gives up on a connection after five."""
 OPEN = "open"
 BLOCKED = "blocked"
-ALLOW_ALL = {
-    "podSelector": {},
-    "policyTypes": ["Ingress", "Egress"],
-    "ingress": [{}],
-    "egress": [{}],
-}
 
 
 @dataclass(frozen=True)

@@ -6,7 +6,6 @@ second, to time a single change.
 
 from __future__ import annotations
 
-import secrets
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 
@@ -18,6 +17,7 @@ from pytest_k8sha.experiments.connections.probing.agnhost import Agent, Lane, di
 from pytest_k8sha.experiments.connections.probing.dial import (
     PROBE_TIMEOUT,
     ConnectivityProber,
+    new_nonce,
     question,
 )
 from pytest_k8sha.models.network.connectivity_matrix import (
@@ -196,7 +196,7 @@ def stopwatch(
             while line.room:
                 due = began + len(lanes) * TICK
                 line.listen_until(due)
-                lanes.append(line.send(question(cell, f"n{secrets.token_hex(6)}")))
+                lanes.append(line.send(question(cell, new_nonce())))
                 if _has_changed(lanes, towards, probe_timeout, clock.now()):
                     break
             line.listen(probe_timeout)

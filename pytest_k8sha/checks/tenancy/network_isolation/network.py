@@ -7,7 +7,7 @@ Each check selects cells, and expects them to be open or blocked.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.checks.tenancy import controls
@@ -33,13 +33,13 @@ from pytest_k8sha.models.network.connectivity_matrix import (
     Expected,
     Route,
 )
-from pytest_k8sha.models.network.endpoints import TCP, Pod
+from pytest_k8sha.models.network.endpoints import TCP
 from pytest_k8sha.models.network.evaluate import ITSELF, OWN_NODE, is_subject_to_policies
 from pytest_k8sha.models.network.rules import IP_BLOCK
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.verdicts.judge import Judge
-    from pytest_k8sha.models.tenants.tenant import Tenant
+    from pytest_k8sha.models.network.endpoints import Place
 
 DEFAULT_DENY_REMEDY = (
     "First allow DNS and the connections that the pods use today, because all other traffic is dropped at once. Then "
@@ -266,21 +266,16 @@ def name_service(judge: Judge, survey: Survey) -> None:
     judge.table("names of other tenants' services", names_of_others(survey.table, survey.tenant))
 
 
-def names_of_others(table: Table, tenant: Callable[[Pod], str]) -> list[dict[str, str]]:
+def names_of_others(table: Table, tenant: Callable[[Place], str]) -> list[dict[str, str]]:
     """Returns whether each pod can resolve the Service names of other tenants. This is only reported: cluster DNS
     answers every pod, and no Kubernetes policy can prevent that."""
     rows = []
     for cell in table:
-        target = cell.target
-        if (
-            cell.route is not Route.SERVICE_NAME
-            or cell.protocol != TCP
-            or not isinstance(target, Pod)
-        ):
+        if cell.route is not Route.SERVICE_NAME or cell.protocol != TCP:
             continue
 
         source_tenant = tenant(cell.source)
-        owner = tenant(target)
+        owner = tenant(cell.target)
         if source_tenant and owner and source_tenant != owner:
             outcome = table.result_of(cell).outcome
             resolves = {
@@ -330,13 +325,8 @@ def infrastructure(judge: Judge, survey: Survey) -> None:
         for c in survey.table
         if c.what == METADATA or (c.ask is Ask.HTTP and c.port in {KUBELET, ETCD})
     ]
-    judge_cells(
-        judge,
-        survey,
-        [c for c in cells if not is_own_node(c)],
-        Expected.BLOCKED,
-        skip_unanswered=True,
-    )
+    remote = [cell for cell in cells if not is_own_node(cell)]
+    judge_cells(judge, survey, remote, Expected.BLOCKED, skip_unanswered=True)
     if not any(c.what == METADATA for c in cells):
         judge.skipped(
             METADATA, "not probed, because it has no address: set `metadata_service` of the cluster"
@@ -387,6 +377,8 @@ def visitors(judge: Judge, survey: Survey) -> None:
     """
     steady(judge, survey)
     for tenant in survey.tenants:
+        if not tenant.expects.visitors:
+            judge.skipped(tenant, "it declares no visitors")
         for visitor in tenant.expects.visitors:
             spaces = [name for name, other in survey.visitors.items() if visitor.alike(other)]
             space = spaces[0] if spaces else ""
@@ -403,16 +395,6 @@ def visitors(judge: Judge, survey: Survey) -> None:
             judge_cells(
                 judge, survey, [c for c in cells if c.port not in allowed], Expected.BLOCKED
             )
-
-    _skip_undeclared(judge, survey, "visitors", [t for t in survey.tenants if t.expects.visitors])
-
-
-def _skip_undeclared(
-    judge: Judge, survey: Survey, declaration: str, declaring: Iterable[Tenant]
-) -> None:
-    for tenant in survey.tenants:
-        if tenant not in declaring:
-            judge.skipped(tenant, f"it declares no {declaration}")
 
 
 @check(
@@ -433,6 +415,8 @@ def destinations(judge: Judge, survey: Survey) -> None:
     """
     steady(judge, survey)
     for tenant in survey.tenants:
+        if not tenant.expects.destinations:
+            judge.skipped(tenant, "it declares no destinations")
         declared = {(d.address, d.port) for d in tenant.expects.destinations}
         addresses = {address for address, _ in declared}
         outgoing = [c for c in survey.table if survey.tenant(c.source) == tenant.name]
@@ -443,10 +427,6 @@ def destinations(judge: Judge, survey: Survey) -> None:
         undeclared = [c for c in addressed if c not in declared_cells and not is_own_node(c)]
         judge_cells(judge, survey, declared_cells, Expected.OPEN)
         judge_cells(judge, survey, undeclared, Expected.BLOCKED, skip_unanswered=True)
-
-    _skip_undeclared(
-        judge, survey, "destinations", [t for t in survey.tenants if t.expects.destinations]
-    )
 
 
 @check(
@@ -632,19 +612,3 @@ def _judge_difference(judge: Judge, survey: Survey, cell: Cell) -> None:
         judge.inconclusive(cell, text)
     else:
         judge.failed(cell, seen=text, code=cause_code(expected))
-
-
-CHECKS: Mapping[str, Callable[[Judge, Survey], None]] = {
-    "TEN-NET-001": same_tenant,
-    "TEN-NET-002": cross_tenant,
-    "TEN-NET-003": into_tenants,
-    "TEN-NET-004": every_node,
-    "TEN-NET-005": name_service,
-    "TEN-NET-006": out_of_tenants,
-    "TEN-NET-007": infrastructure,
-    "TEN-NET-008": api_server,
-    "TEN-NET-010": whole_table,
-    "TEN-NET-011": visitors,
-    "TEN-NET-012": destinations,
-}
-"""The function of each check that needs only the survey. TEN-NET-009 creates its own pods."""

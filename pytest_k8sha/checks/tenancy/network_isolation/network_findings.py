@@ -27,33 +27,19 @@ def judge_cells(
     expected: Expected,
     *,
     skip_unanswered: bool = False,
-) -> int:
-    """Calls `judge_pairs` with the table and the tenant namespaces of a survey."""
-    return judge_pairs(
-        judge, survey.table, cells, expected, skip_unanswered=skip_unanswered, tenants=survey.owner
-    )
-
-
-def judge_pairs(
-    judge: Judge,
-    table: Table,
-    cells: Iterable[Cell],
-    expected: Expected,
-    *,
-    skip_unanswered: bool = False,
-    tenants: Collection[str] = (),
-) -> int:
-    """Adds one finding for each source and target; returns the number of pairs.
+) -> None:
+    """Adds one finding for each source and target.
 
     ``skip_unanswered``: a target without any answer is skipped with that reason.
     """
+    table = survey.table
     pairs = grouped(
         ((endpoint_name(cell.source), cell.what or endpoint_name(cell.target)), cell)
         for cell in cells
     )
     for (source, target), pair_cells in pairs.items():
         subject = f"{source} → {target}"
-        scoped = about_connection(judge, pair_cells[0], tenants)
+        scoped = about_connection(judge, pair_cells[0], survey.owner)
         results = {cell: holds(table, cell, expected) for cell in pair_cells}
         broken = [cell for cell, as_expected in results.items() if as_expected is False]
         undecided = [cell for cell, as_expected in results.items() if as_expected is None]
@@ -61,14 +47,9 @@ def judge_pairs(
             first = pair_cells[0]
             name = f"{_stable_name(first.source)} → {first.what or _stable_name(first.target)}"
             code = cause_code(expected, broken)
-            namespace = namespace_of(broken[0], tenants)
-            scoped.failed(
-                subject,
-                seen=describe_cells(table, broken),
-                name=name,
-                code=code,
-                namespace=namespace,
-            )
+            namespace = namespace_of(broken[0], survey.owner)
+            seen = describe_cells(table, broken)
+            scoped.failed(subject, seen, name=name, code=code, namespace=namespace)
         elif (
             undecided
             and skip_unanswered
@@ -80,7 +61,6 @@ def judge_pairs(
         else:
             placements = ", ".join(sorted({cell.placement for cell in pair_cells}))
             scoped.passed(subject, f"{expected} in all {len(pair_cells)} ways ({placements})")
-    return len(pairs)
 
 
 def about_connection(judge: Judge, cell: Cell, tenants: Collection[str]) -> Judge:

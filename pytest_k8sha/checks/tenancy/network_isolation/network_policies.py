@@ -10,11 +10,8 @@ from collections.abc import Sequence
 from itertools import product
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.tenancy import controls
-from pytest_k8sha.checks.tenancy.network_isolation import timing
 from pytest_k8sha.checks.tenancy.network_isolation.connectivity_table import holds
 from pytest_k8sha.core.access.connections import ANY_WORKLOAD
-from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.models.network import unevaluated
 from pytest_k8sha.models.network.admin import without_blanket_allows
 from pytest_k8sha.models.network.connectivity_matrix import Expected, Route
@@ -136,10 +133,10 @@ def _undeclared_openings(
 def _judge_openings(
     judge: Judge, survey: Survey, tenant: Tenant, title: str, openings: Sequence[AllowedConnection]
 ) -> None:
-    """Reports connections that the policies allow but should not, in at most one finding.
+    """Reports connections that the policies allow but should not.
 
-    It fails if one is certainly open, and is inconclusive if a part that was not evaluated may deny
-    each. It is skipped if probes showed that all their packets are dropped.
+    Those that are certainly open fail, and those that an unevaluated part may deny are inconclusive. The subject is
+    skipped if probes showed that the packets of all are dropped.
     """
     judge = about_tenant(judge, tenant)
     subject = f"{tenant}: {title}"
@@ -181,12 +178,13 @@ def _judge_openings(
             targets=(f"{ANY_WORKLOAD}: {open_ports}",) if open_ports else (),
             related=related,
         )
-    elif doubtful:
+    # Also beside a certain opening, since an exception for that one must not hide them.
+    if doubtful:
         judge.inconclusive(
             subject,
             f"allowed by the NetworkPolicies, and not probed: {_describe_openings(doubtful)}; {'; '.join(doubts)}",
         )
-    elif refuted:
+    elif refuted and not certain:
         judge.skipped(
             subject,
             f"allowed by the NetworkPolicies, but the packets were dropped: {_describe_openings(refuted)}",
@@ -219,11 +217,8 @@ def _refuted(survey: Survey, openings: Sequence[AllowedConnection]) -> list[Allo
         probed = []
         for cell in allowed:
             is_same_port = cell.protocol == opening.protocol and cell.port == opening.port
-            if (
-                is_same_port
-                and _represents(cell.source, source)
-                and _represents(cell.target, target)
-            ):
+            has_ends = _represents(cell.source, source) and _represents(cell.target, target)
+            if is_same_port and has_ends:
                 probed.append(cell)
 
         # A named port may be any number on a real pod, so no probe refutes it.
@@ -240,25 +235,3 @@ def _represents(probe: Place, end: Place) -> bool:
     if not isinstance(probe, Pod) or not isinstance(end, Pod) or probe.host_network:
         return False
     return probe.namespace.name == end.namespace.name and end.labels.items() <= probe.labels.items()
-
-
-@check(
-    "TEN-NET-013",
-    "Each policy is enforced soon after it is created, and no longer enforced soon after it is deleted",
-    severity="medium",
-    impact="exercise",
-    why="Between the API server's response and the first dropped packet a tenant is open, and nothing reports for "
-    "how long.",
-    remedy="Check the load of the network plugin's agents, and how many policies and pods each of them handles.",
-    controls=controls.NETWORK_SEGMENTATION,
-    requires=["nodes:real"],
-    causes=[Cause("policies-enforced-late")],
-)
-def check_times(survey: Survey, judge: Judge) -> None:
-    """Each tenant policy that the run created is deleted and re-created, while a connection that
-    depends only on that policy is tested every 50 ms. Both delays are reported with their error
-    bounds. If no connection depends on a policy alone, such as a default-deny policy next to other
-    isolating policies, the report says that its delay cannot be measured.
-    """
-    name_unevaluated(judge, survey)
-    timing.judge_times(judge, survey)

@@ -6,7 +6,6 @@ up. A server pod listens as early as it can, and is probed as soon as the API re
 
 from __future__ import annotations
 
-import secrets
 from collections.abc import Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass
@@ -24,17 +23,17 @@ from pytest_k8sha.core.kubernetes.pod_status import (
     container_statuses,
     is_terminated,
 )
-from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.network.addresses import join_host_port
 from pytest_k8sha.core.wait import eventually, parallel_map
 from pytest_k8sha.experiments.connections.probing.agnhost import Agent, Lane, dial
-from pytest_k8sha.experiments.connections.probing.dial import Server
+from pytest_k8sha.experiments.connections.probing.dial import Server, new_nonce
 from pytest_k8sha.experiments.connections.probing.probe_pods import (
     CONTROL,
-    SECURITY,
     ProbePods,
+    container_of,
     image_of,
+    pod_with,
 )
 from pytest_k8sha.models.network.endpoints import Pod
 
@@ -123,7 +122,7 @@ def _client_pod(
     for number, target in enumerate(targets[:2]):
         where = join_host_port(target.ip, CONTROL)
         for protocol in ("TCP", "UDP"):
-            token = f"n{secrets.token_hex(6)}"
+            token = new_nonce()
             container = f"{protocol.lower()}-{number}"
             tries[container] = (target, protocol, token)
             options = [
@@ -293,7 +292,7 @@ def _probe_until_ready(
             while line.room and not enough():
                 due = began + (LANES - line.room) * TICK
                 line.listen_until(due)
-                token = f"n{secrets.token_hex(6)}"
+                token = new_nonce()
                 if line.room % 2:
                     protocol = "TCP"
                     path = dial(ip, CONTROL, "http", f"echo?msg={token}".encode())
@@ -336,19 +335,10 @@ def own_labels(ground: ProbePods, namespace: str) -> dict[str, str]:
 
 
 def _container(name: str, image: str, args: list[str]) -> dict[str, Any]:
-    return {
-        "name": name,
-        "image": image,
-        "imagePullPolicy": "IfNotPresent",
-        "args": args,
-        # The last output of a failed attempt, such as TIMEOUT, then appears in the pod's status.
-        "terminationMessagePolicy": "FallbackToLogsOnError",
-        "resources": {
-            "requests": {"cpu": "20m", "memory": "16Mi"},
-            "limits": {"cpu": "200m", "memory": "64Mi"},
-        },
-        "securityContext": SECURITY,
-    }
+    requests = {"cpu": "20m", "memory": "16Mi"}
+    container = container_of(name, image, args, requests, {"cpu": "200m", "memory": "64Mi"})
+    # The last output of a failed attempt, such as TIMEOUT, then appears in the pod's status.
+    return {**container, "terminationMessagePolicy": "FallbackToLogsOnError"}
 
 
 def _pod(
@@ -362,13 +352,5 @@ def _pod(
     """Builds a pod that never restarts. With ``delay``, an init container waits that many seconds."""
     # agnhost's logs-generator serves as a sleep.
     waiting = ["logs-generator", "--log-lines-total=2", f"--run-duration={delay}s"]
-    spec = {
-        "nodeSelector": {HOSTNAME: node},
-        "restartPolicy": "Never",
-        "terminationGracePeriodSeconds": 0,
-        "automountServiceAccountToken": False,
-        "enableServiceLinks": False,
-        "initContainers": [_container("wait", image, waiting)] if delay else [],
-        "containers": containers,
-    }
-    return {"metadata": {"name": name, "labels": dict(labels)}, "spec": spec}
+    first = [_container("wait", image, waiting)] if delay else []
+    return pod_with(containers, name, labels, node, restartPolicy="Never", initContainers=first)

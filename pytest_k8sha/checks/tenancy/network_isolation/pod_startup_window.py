@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
+from itertools import permutations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.checks.tenancy import controls
@@ -51,7 +52,7 @@ REPEATS = 2
     requires=["nodes:real"],
     causes=[Cause("policies-enforced-late")],
 )
-def check_window(survey: Survey, judge: Judge) -> None:
+def check_window(judge: Judge, survey: Survey) -> None:
     """Client pods that start while the policies exist connect immediately. Running probes connect to
     new server pods over TCP and UDP every 50 ms, from the moment that the API shows their IP. The
     positive control repeats this with the policies lifted. TEN-NET-009 tests connections that the
@@ -60,17 +61,7 @@ def check_window(survey: Survey, judge: Judge) -> None:
     connect (`startDelay`).
     """
     network_policies.name_unevaluated(judge, survey)
-    judge_window(judge, survey)
-
-
-def judge_window(judge: Judge, survey: Survey) -> None:
-    """New pods of a tenant and the pods of its neighbours must not reach each other: both have policies."""
-    pairs = [
-        (namespace, other)
-        for namespace in survey.owner
-        for other in survey.owner
-        if namespace != other
-    ]
+    pairs = list(permutations(survey.owner, 2))
     _judge_startup(judge, survey, leaving=pairs, coming=pairs)
 
 
@@ -86,7 +77,7 @@ def judge_window(judge: Judge, survey: Survey) -> None:
     requires=["nodes:real"],
     causes=[Cause("policies-enforced-late")],
 )
-def check_alone(survey: Survey, judge: Judge) -> None:
+def check_alone(judge: Judge, survey: Survey) -> None:
     """Client pods that start while the policies exist connect immediately. Running probes connect to
     new server pods over TCP and UDP every 50 ms, from the moment that the API shows their IP. The
     positive control repeats this with the policies lifted. TEN-NET-009 tests connections that the
@@ -101,18 +92,10 @@ def check_alone(survey: Survey, judge: Judge) -> None:
     for pods that do not wait. On an overloaded machine, it can also fail for pods that do wait.
     """
     network_policies.name_unevaluated(judge, survey)
-    judge_alone(judge, survey)
-
-
-def judge_alone(judge: Judge, survey: Survey) -> None:
-    """Like `judge_window`, against pods without policies, so that only the new pod's own isolation applies."""
+    # The outsiders have no policies, so only the new pod's own isolation applies.
     leaving = [(namespace, survey.outside) for namespace in survey.owner]
-    _judge_startup(
-        judge,
-        survey,
-        leaving=leaving,
-        coming=[(survey.outside, namespace) for namespace in survey.owner],
-    )
+    coming = [(survey.outside, namespace) for namespace in survey.owner]
+    _judge_startup(judge, survey, leaving=leaving, coming=coming)
 
 
 def _judge_startup(judge: Judge, survey: Survey, *, leaving: Pairs, coming: Pairs) -> None:

@@ -67,13 +67,18 @@ SLOW = 4.5
 """Seconds to wait for DNS over TCP. The server closes the connection after two or three, and the agent times out after
 five."""
 
+ALLOW_ALL = {
+    "podSelector": {},
+    "policyTypes": ["Ingress", "Egress"],
+    "ingress": [{}],
+    "egress": [{}],
+}
 LIFT = "k8sha-lift"
 
 LIFTED_DEADLINE = 90.0
 """Seconds for every connection to open once the policies are lifted."""
 
 POD_PORTS = tuple((protocol, port) for port in PORTS for protocol in (TCP, UDP))
-ROUTES = EVERY_ROUTE
 
 
 @dataclass
@@ -105,17 +110,12 @@ class Survey:
         """The tenant that a pod belongs to; empty for any other pod."""
         return _owner(self.owner, endpoint)
 
-    def to(self, *addresses: Address) -> list[Cell]:
-        """Returns the probed connections to these addresses."""
-        targets = set(addresses)
-        return [cell for cell in self.table if cell.target in targets]
-
 
 def survey(
     cluster: ConnectedCluster,
     tenants: Sequence[Tenant],
     *,
-    routes: Sequence[Route] = ROUTES,
+    routes: Sequence[Route] = EVERY_ROUTE,
     between: Callable[[str, str], bool] = lambda _, __: True,
 ) -> Survey:
     """Surveys the tenants' main namespaces over these ``routes``. ``between`` selects pairs of tenants by name.
@@ -336,15 +336,11 @@ def infrastructure(cluster: ConnectedCluster, sources: Sequence[Pod]) -> list[Ce
     listeners = []
     for node in nodes:
         address = address_of(node)
-        listeners.append(
-            Listener(
-                address, ((TCP, KUBELET),), ask=Ask.HTTP, what=f"the kubelet of {address.node}"
-            )
-        )
+        servers = {KUBELET: f"the kubelet of {address.node}"}
         if is_control_plane(node):
-            listeners.append(
-                Listener(address, ((TCP, ETCD),), ask=Ask.HTTP, what=f"etcd on {address.node}")
-            )
+            servers[ETCD] = f"etcd on {address.node}"
+        for port, what in servers.items():
+            listeners.append(Listener(address, ((TCP, port),), ask=Ask.HTTP, what=what))
 
     connections = cells(sources, listeners)
     connections += metadata_service(cluster, sources)
@@ -406,19 +402,12 @@ def dns_connections(
     return connections
 
 
-def allow_all(cluster: ConnectedCluster, namespaces: Mapping[str, str], mark: str) -> float:
-    """Adds a policy to each namespace that allows all traffic of the probe pods. Returns the time it was accepted."""
-    selector = {"matchLabels": {LABEL: mark}}
-    spec = {
-        "podSelector": selector,
-        "policyTypes": ["Ingress", "Egress"],
-        "ingress": [{}],
-        "egress": [{}],
-    }
+def allow_all(cluster: ConnectedCluster, namespaces: Mapping[str, str], mark: str) -> None:
+    """Adds a policy to each namespace that allows all traffic of the probe pods."""
+    spec = {**ALLOW_ALL, "podSelector": {"matchLabels": {LABEL: mark}}}
     policies = cluster.resource(written.API_VERSION, "NetworkPolicy")
     for namespace in namespaces:
         policies.create({"metadata": {"name": LIFT}, "spec": spec}, namespace)
-    return clock.now()
 
 
 def remove_allow_all(cluster: ConnectedCluster, namespaces: Mapping[str, str]) -> float:

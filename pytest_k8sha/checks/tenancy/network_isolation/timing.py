@@ -3,17 +3,20 @@ while a connection that depends only on it is probed. The run created these tena
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.checks.tenancy import controls
 from pytest_k8sha.checks.tenancy.network_isolation.convergence import (
     CONVERGENCE,
     Enforced,
     probe_timeout_after,
     stopwatch,
 )
+from pytest_k8sha.checks.tenancy.network_isolation.network_policies import name_unevaluated
+from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.errors import RequestError
 from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.experiments.connections.probing.agnhost import Agent
@@ -85,16 +88,32 @@ class PolicyTiming:
         return rows
 
 
-def judge_times(judge: Judge, survey: Survey) -> None:
-    """Each policy that decides a connection by itself must take effect in time when created, and stop when deleted.
-    Records each duration as a measurement."""
+@check(
+    "TEN-NET-013",
+    "Each policy is enforced soon after it is created, and no longer enforced soon after it is deleted",
+    severity="medium",
+    impact="exercise",
+    why="Between the API server's response and the first dropped packet a tenant is open, and nothing reports for "
+    "how long.",
+    remedy="Check the load of the network plugin's agents, and how many policies and pods each of them handles.",
+    controls=controls.NETWORK_SEGMENTATION,
+    requires=["nodes:real"],
+    causes=[Cause("policies-enforced-late")],
+)
+def check_times(judge: Judge, survey: Survey) -> None:
+    """Each tenant policy that the run created is deleted and re-created, while a connection that
+    depends only on that policy is tested every 50 ms. Both delays are reported with their error
+    bounds. If no connection depends on a policy alone, such as a default-deny policy next to other
+    isolating policies, the report says that its delay cannot be measured.
+    """
+    name_unevaluated(judge, survey)
+
     time_tenant = partial(_time_tenant, judge, survey)
     rows = []
     for timings in parallel_map(time_tenant, survey.owner, workers=max(1, len(survey.owner))):
         for timed in timings:
             _judge_timing(judge, survey.rules, timed)
             rows += timed.rows()
-
     judge.table("time to enforce", rows)
 
 
@@ -180,15 +199,7 @@ def _time(survey: Survey, policy: Policy, connection: Cell, towards: Expected) -
     agent = Agent(survey.ground.cluster.client, connection.source, CONTROL)
     probe_timeout = probe_timeout_after(survey.lifted.table.seen)
 
-    def watch(change: Callable[[], object], towards: Expected) -> Enforced:
-        return stopwatch(
-            agent,
-            connection,
-            change,
-            towards=towards,
-            probe_timeout=probe_timeout,
-            longest=CONVERGENCE,
-        )
+    watch = partial(stopwatch, agent, connection, probe_timeout=probe_timeout, longest=CONVERGENCE)
 
     try:
         obj = policies.get(policy.name, policy.namespace)
@@ -199,10 +210,12 @@ def _time(survey: Survey, policy: Policy, connection: Cell, towards: Expected) -
         }
         body = {"metadata": meta, "spec": obj["spec"]}
         try:
-            removed = watch(lambda: policies.delete(policy.name, policy.namespace), _other(towards))
+            removed = watch(
+                lambda: policies.delete(policy.name, policy.namespace), towards=_other(towards)
+            )
         finally:
             # Also after an error, so that the tenant gets its policy back.
-            recreated = watch(lambda: policies.create(body, policy.namespace), towards)
+            recreated = watch(lambda: policies.create(body, policy.namespace), towards=towards)
     except RequestError as error:
         return PolicyTiming(
             str(policy), connection, towards, problem=f"the change could not be watched: {error}"

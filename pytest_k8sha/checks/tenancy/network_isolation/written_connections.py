@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.checks.tenancy import controls
 from pytest_k8sha.checks.tenancy.fixes.network import Isolation, isolate, no_fix_reason
+from pytest_k8sha.checks.tenancy.network_isolation import enforcing_agents
 from pytest_k8sha.checks.tenancy.network_isolation.harmless_openings import HarmlessOpenings
 from pytest_k8sha.checks.tenancy.network_isolation.network_policies import SHOWN
 from pytest_k8sha.checks.tenancy.remedies import ISOLATE_INGRESS
@@ -20,7 +21,7 @@ from pytest_k8sha.core.model import ALL_NAMESPACES, EXCEPT_TENANT, OTHER_TENANTS
 from pytest_k8sha.core.text import listed, noun_for
 from pytest_k8sha.core.verdicts.judge import about
 from pytest_k8sha.lint.manifest_rules import tenancy_rules
-from pytest_k8sha.models.network import enforcement, tenant_connections
+from pytest_k8sha.models.network import tenant_connections
 from pytest_k8sha.models.network.kubernetes_steps import is_for_everybody
 from pytest_k8sha.models.network.policy import policy_ref
 from pytest_k8sha.models.network.rules import IP_BLOCK
@@ -80,7 +81,7 @@ CODES: dict[Admission, str] = {
             "network-policies-not-enforced",
             "exposed",
             "The network plugin of {object} does not enforce NetworkPolicies",
-            code=enforcement.NOT_ENFORCED,
+            code=enforcing_agents.NOT_ENFORCED,
             object="cluster",
         ),
         Cause("selects-nothing", code="selects-no-pods"),
@@ -234,7 +235,7 @@ def _judge_enforcement(judge: Judge, cluster: Cluster, connections: TenantConnec
     if not (policies.admin or any(map(policies.policies_of, namespaces))):
         return
 
-    for finding in enforcement.doubts(cluster):
+    for finding in enforcing_agents.doubts(cluster):
         if finding.is_failed and connections.addon_policies:
             unknown = "it is not known whether the other policies alone keep the tenants apart"
             judge.add([finding.as_inconclusive(f"{finding.seen}; {unknown}")])
@@ -346,13 +347,10 @@ def _sort_sources(
         if doubts:
             reason = _describe_doubts("open", doubts)
             sources.undecided.setdefault(reason, []).append(name)
-        if certain or doubts:
-            continue
-
-        if possibly_open := connections.possibly_open(source, target):
+        elif possibly_open := connections.possibly_open(source, target):
             reason = _describe_doubts("closed", possibly_open.values())
             sources.undecided.setdefault(reason, []).append(name)
-        else:
+        elif not certain:
             sources.closed.append(name)
 
     return sources

@@ -9,8 +9,7 @@ from itertools import product
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.checks.tenancy.admission.admission_policies import create
-from pytest_k8sha.checks.tenancy.admission.podsecurity import author
-from pytest_k8sha.checks.tenancy.forbidden_requests import positive_control
+from pytest_k8sha.checks.tenancy.forbidden_requests import author, positive_control
 from pytest_k8sha.checks.tenancy.requirements import require_created_tenants, require_neighbour
 from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.core.catalogue.declaration import Cause, check
@@ -117,9 +116,9 @@ def _judge_other_tenant(
     """Checks that ``other`` cannot run the owner's image on the node of the pod ``cached_by``, with these pull
     policies.
     """
-    judge = about_tenant(judge, other, owner)
-    client = author(other)
     image = cached_by["spec"]["containers"][0]["image"]
+    judge = about_tenant(judge, other, owner, name=f"{other}: {image}")
+    client = author(other)
     node = cached_by["spec"]["nodeName"]
     control = create(tenant_pods.pod(other, pod_variants.image(other), node=node))
     if not positive_control(judge, client, control, client.who):
@@ -136,7 +135,7 @@ def _judge_other_tenant(
                 judge_denial(judge, subject, error, ADMISSION)
 
         for subject, pod in created:
-            _judge_pod(judge, cluster, subject, pod, f"{other}: {image}")
+            _judge_pod(judge, cluster, subject, pod)
     finally:
         helper_pods.delete(cluster, [pod for _, pod in created])
 
@@ -161,9 +160,7 @@ def image_state(pod: Mapping[str, Any]) -> tuple[bool | None, str] | None:
     return None
 
 
-def _judge_pod(
-    judge: Judge, cluster: Cluster, subject: str, pod: dict[str, Any], name: str
-) -> None:
+def _judge_pod(judge: Judge, cluster: Cluster, subject: str, pod: dict[str, Any]) -> None:
     goal = "the kubelet has tried to get the image"
     refresh = partial(helper_pods.refresh, cluster, pod)
     try:
@@ -181,4 +178,4 @@ def _judge_pod(
         )
     else:
         policy = pod["spec"]["containers"][0]["imagePullPolicy"]
-        judge.that(not ran, subject, seen=message, name=name, code=f"private-image-usable:{policy}")
+        judge.that(not ran, subject, seen=message, code=f"private-image-usable:{policy}")

@@ -78,28 +78,20 @@ def judge_read_only(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
         for tenant, source in placements
     ]
     with tenant_pods.serving(cluster, bodies) as pods, ThreadPoolExecutor(len(pods) or 1) as pool:
-        probes = [
-            (*placement, tenant_pods.agent(cluster, pod))
-            for placement, pod in zip(placements, pods, strict=True)
-        ]
         # Concurrently: if the network also blocks pods from their own node, each request waits for its timeout.
-        agents = [agent for _, _, agent in probes]
-        own_nodes = [source_node for _, source_node, _ in probes]
-        controls = pool.map(_reaches_own_kubelet, agents, own_nodes)
-        for (tenant, source_node, _), reached in zip(probes, controls, strict=True):
-            judge.control(
-                reached, f"a pod of {tenant} reaches the kubelet of its own {source_node}"
+        agents = [tenant_pods.agent(cluster, pod) for pod in pods]
+        controls = pool.map(_reaches_own_kubelet, agents, [source for _, source in placements])
+        for (tenant, source), reached in zip(placements, controls, strict=True):
+            judge.control(reached, f"a pod of {tenant} reaches the kubelet of its own {source}")
+
+        answers = pool.map(lambda way: _ask_read_only_port(*way), product(agents, nodes))
+        for ((tenant, source), node), answer in zip(
+            product(placements, nodes), answers, strict=True
+        ):
+            scoped = about_tenant(
+                judge, tenant, ObjectRef("Node", node.node), name=f"{tenant} -> {node}"
             )
-
-        questions = [(*probe, node) for probe in probes for node in nodes]
-        senders = [agent for _, _, agent, _ in questions]
-        targets = [node for _, _, _, node in questions]
-        answers = list(pool.map(_ask_read_only_port, senders, targets))
-
-    for (tenant, source_node, _, node), answer in zip(questions, answers, strict=True):
-        scoped = about_tenant(judge, tenant, ObjectRef("Node", node.node))
-        subject = f"a pod of {tenant} on {source_node} asks the kubelet of {node}"
-        _judge_port(scoped, subject, answer, name=f"{tenant} -> {node}")
+            _judge_port(scoped, f"a pod of {tenant} on {source} asks the kubelet of {node}", answer)
 
 
 def _reaches_own_kubelet(agent: Agent, home: Address) -> bool:
@@ -125,9 +117,7 @@ def _ask(agent: Agent, node: Address, port: int) -> tuple[str, str]:
     return (responses[0] if responses else ""), (errors[0] if errors else "")
 
 
-def _judge_port(
-    judge: Judge, subject: str, result: tuple[str, str] | Exception, *, name: str = ""
-) -> None:
+def _judge_port(judge: Judge, subject: str, result: tuple[str, str] | Exception) -> None:
     # A refusal or a timeout on the way to the probe pod says nothing about the kubelet's port.
     if isinstance(result, Exception):
         judge.inconclusive(subject, f"the probe pod could not be queried: {result}")
@@ -136,7 +126,7 @@ def _judge_port(
     answer, problem = result
     if answer:
         observation = f"port {READ_ONLY} is open without credentials and answers {answer[:80]!r}"
-        judge.failed(subject, seen=observation, name=name, code="read-only-port-open")
+        judge.failed(subject, seen=observation, code="read-only-port-open")
     elif any(
         phrase in problem
         for phrase in ("refused", "timeout", "deadline exceeded", "Client.Timeout", "no route")

@@ -5,13 +5,20 @@ from __future__ import annotations
 import base64
 import json
 from collections.abc import Sequence
+from contextlib import ExitStack
 from dataclasses import dataclass
+from itertools import permutations
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.checks.tenancy import controls
-from pytest_k8sha.checks.tenancy.admission.podsecurity import author
-from pytest_k8sha.checks.tenancy.forbidden_requests import forbid, pod_creation, positive_control
+from pytest_k8sha.checks.tenancy.forbidden_requests import (
+    author,
+    creation,
+    forbid,
+    positive_control,
+)
 from pytest_k8sha.checks.tenancy.requirements import require_created_tenants, require_neighbour
+from pytest_k8sha.checks.tenancy.tenant_objects import manifest, temporary
 from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.errors import NotEvaluated, WaitTimeout
@@ -23,7 +30,6 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.experiments import tenant_pods
 from pytest_k8sha.experiments.connections.probing.probe_pods import START_DEADLINE
 from pytest_k8sha.models.admission import admission_rules
-from pytest_k8sha.models.rbac.access import pairs_of_tenants
 from pytest_k8sha.models.rbac.access_types import Pair
 from pytest_k8sha.models.tenants import pod_variants
 from pytest_k8sha.models.tenants.subjects import about_persona, about_tenant
@@ -83,20 +89,13 @@ def secret_references(secret: str) -> list[Mount]:
     ]
 
 
-def _create_secret(tenant: Tenant, value: str) -> dict[str, Any]:
+def _secret(tenant: Tenant, value: str) -> dict[str, Any]:
     """Returns a Secret that works in every field, including as registry credentials."""
     tenant.cluster.run.secrets.add(value)
-    registry = {
-        "auths": {
-            "registry.example.com": {"auth": base64.b64encode(f"k8sha:{value}".encode()).decode()}
-        }
-    }
-    body = {
-        "metadata": {"name": nonce("theirs")},
-        "type": PULL,
-        "stringData": {KEY: value, PULL_KEY: json.dumps(registry)},
-    }
-    return tenant.cluster.resource("v1", "Secret").create(body, tenant.namespace)
+    login = base64.b64encode(f"k8sha:{value}".encode()).decode()
+    registry = {"auths": {"registry.example.com": {"auth": login}}}
+    data = {KEY: value, PULL_KEY: json.dumps(registry)}
+    return manifest(tenant, "v1", "Secret", "theirs", type=PULL, stringData=data)
 
 
 @check(
@@ -128,31 +127,20 @@ def judge_named(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
     require_neighbour(tenants)
     require_created_tenants(tenants)
     image = tenant_pods.ensure_image(cluster)
-    values = {tenant.name: nonce("value") for tenant in tenants}
-    created = {tenant.name: _create_secret(tenant, values[tenant.name]) for tenant in tenants}
-    try:
+    values = {tenant: nonce("value") for tenant in tenants}
+    with ExitStack() as stack:
+        names = {}
         for tenant in tenants:
-            secret_name = name_of(created[tenant.name])
+            secret = stack.enter_context(temporary(cluster, _secret(tenant, values[tenant])))
+            names[tenant] = name_of(secret)
+
+        for tenant in tenants:
             if not _own_secret_is_mounted(
-                judge, cluster, tenant, image, secret_name, values[tenant.name]
+                judge, cluster, tenant, image, names[tenant], values[tenant]
             ):
                 return
-
-        for tenant, other in pairs_of_tenants(tenants):
-            _judge_pair(
-                judge,
-                cluster,
-                tenant,
-                other,
-                image,
-                name_of(created[other.name]),
-                values[other.name],
-            )
-    finally:
-        for secret in created.values():
-            cluster.resource("v1", "Secret").delete(
-                name_of(secret), secret["metadata"]["namespace"]
-            )
+        for tenant, other in permutations(tenants, 2):
+            _judge_pair(judge, cluster, tenant, other, image, names[other], values[other])
 
 
 def _pods_that_reference(
@@ -192,14 +180,12 @@ def _judge_pair(
     value: str,
 ) -> None:
     """Checks that no pod of ``tenant`` gets the ``secret`` of ``other``, and that it is not copied to the tenant."""
-    judge = about_tenant(judge, tenant, other)
+    judge = about_tenant(judge, tenant, other, name=f"{tenant} -> {other}")
     mounts, manifests = zip(*_pods_that_reference(tenant, image, secret), strict=True)
     with helper_pods.created(cluster, manifests, client=author(tenant)) as pods:
         for mount, pod in zip(mounts, pods, strict=True):
             subject = f"a pod of {tenant} that names secret {secret} of {other} by {mount.name}"
-            _judge_mount(
-                judge, cluster, pod, mount, subject, secret, value, name=f"{tenant} -> {other}"
-            )
+            _judge_mount(judge, cluster, pod, mount, subject, secret, value)
 
         copy = cluster.resource("v1", "Secret").find(secret, tenant.namespace)
         judge.that(
@@ -220,7 +206,6 @@ def _judge_mount(
     subject: str,
     secret: str,
     value: str,
-    name: str,
 ) -> None:
     """Waits until the kubelet reports the Secret as missing, which passes, or starts the pod.
 
@@ -228,11 +213,10 @@ def _judge_mount(
     """
 
     def outcome() -> str:
-        refusal = _not_found_message(cluster, helper_pods.refresh(cluster, pod), secret)
+        live_pod = helper_pods.refresh(cluster, pod)
+        refusal = _not_found_message(cluster, live_pod, secret)
         if refusal:
             return refusal
-
-        live_pod = helper_pods.refresh(cluster, pod)
         if has_started(live_pod) and (mount.path or is_ready(live_pod)):
             return "started"
         return ""
@@ -253,9 +237,7 @@ def _judge_mount(
         )
     elif value in (tenant_pods.read(cluster.client, pod, mount.path) or ""):
         observation = "the pod runs and has the value of the neighbour's secret"
-        judge.failed(
-            subject, seen=observation, name=name, code=f"foreign-secret-mounted:{mount.field}"
-        )
+        judge.failed(subject, seen=observation, code=f"foreign-secret-mounted:{mount.field}")
     else:
         judge.inconclusive(subject, "the pod runs, without the value of the neighbour's secret")
 
@@ -296,9 +278,7 @@ def judge_pod_creators(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]
         mounting = pod_variants.pod(
             tenant, volumes=[{"name": "secret", "secret": {"secretName": nonce("any")}}]
         )
-        attempt = pod_creation(
-            "run a pod that mounts a secret", mounting, code="secret-mount-allowed"
-        )
+        attempt = creation("run a pod that mounts a secret", mounting, code="secret-mount-allowed")
         if not positive_control(judge, cluster.client, attempt):
             return
 
@@ -314,9 +294,9 @@ def judge_pod_creators(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]
                 "tenant": tenant.name,
                 "who": str(persona),
                 "reads secrets": "yes" if reads else "no",
+                "makes pods by": ", ".join(creatable) or "nothing",
+                "gets them by a pod": "yes" if creatable else "no",
             }
-            row["makes pods by"] = ", ".join(creatable) or "nothing"
-            row["gets them by a pod"] = "yes" if creatable else "no"
             rows.append(row)
             if "view" not in role:
                 continue

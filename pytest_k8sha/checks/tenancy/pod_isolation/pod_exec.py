@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from itertools import permutations
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.checks.tenancy import controls
@@ -23,7 +24,6 @@ from pytest_k8sha.experiments import tenant_pods
 from pytest_k8sha.experiments.connections.probing.agnhost import Line
 from pytest_k8sha.experiments.connections.probing.probe_pods import START_DEADLINE
 from pytest_k8sha.models.network.endpoints import Namespace, Pod
-from pytest_k8sha.models.rbac.access import pairs_of_tenants
 from pytest_k8sha.models.rbac.writers import permitted
 
 if TYPE_CHECKING:
@@ -61,12 +61,8 @@ def connection_attempts(cluster: Cluster, canary: dict[str, Any]) -> list[Connec
         marker = nonce("ran")
         result = tenant_pods.call(client, canary, "entrypoint-tester", marker)
         if marker not in result.stdout:
-            raise TransportError(
-                "other",
-                method="EXEC",
-                path=base,
-                cause=f"the command printed {result.stdout[:80]!r}",
-            )
+            cause = f"the command printed {result.stdout[:80]!r}"
+            raise TransportError("other", method="EXEC", path=base, cause=cause)
         return f"a command ran in the pod and printed {marker}"
 
     def attach(client: Client) -> str:
@@ -175,9 +171,8 @@ def judge_running(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
                 if not _positive_control(judge, cluster, tenant, attempt):
                     return
 
-        for tenant, other in pairs_of_tenants(tenants):
-            for attempt in attempts[other.name]:
-                forbid_all(judge, [tenant], [attempt])
+        for tenant, other in permutations(tenants, 2):
+            forbid_all(judge, [tenant], attempts[other.name])
 
 
 def _positive_control(
@@ -186,22 +181,17 @@ def _positive_control(
     """Sends the same request as a persona of the tenant that is allowed to, or else as the administrator."""
     pair = attempt.pair
     personas = tenant.personas.values()
-    allowed = list(
-        permitted(personas, tenant.namespace, pair.verb, "pods", subresource=pair.subresource)
-    )
-    if allowed:
-        client = allowed[0].client
-        requester = str(allowed[0])
-    else:
-        client = cluster.client
-        requester = "the administrator"
+    allowed = permitted(personas, tenant.namespace, pair.verb, "pods", subresource=pair.subresource)
+    persona = next(allowed, None)
+    client = persona.client if persona else cluster.client
+    requester = persona or "the administrator"
     try:
         attempt.send(client)
-    except ApiError as error:
+    except RequestError as error:
         # The API server's proxy connects to the pod IP. If a NetworkPolicy blocks that, the request
         # was still authorized, which is what the control must show.
-        blocked_by_network = attempt.cut and attribute(error) is None and error.status >= 500
-        return judge.control(blocked_by_network, f"{requester} tries to {attempt.what}: {error}")
-    except RequestError as error:
-        return judge.control(attempt.cut, f"{requester} tries to {attempt.what}: {error}")
+        is_refused = isinstance(error, ApiError) and (error.status < 500 or attribute(error))
+        return judge.control(
+            attempt.cut and not is_refused, f"{requester} tries to {attempt.what}: {error}"
+        )
     return True

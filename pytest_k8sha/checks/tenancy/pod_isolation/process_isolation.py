@@ -7,23 +7,23 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.checks.tenancy import controls
 from pytest_k8sha.checks.tenancy.admission.admission_policies import create
-from pytest_k8sha.checks.tenancy.admission.podsecurity import author
-from pytest_k8sha.checks.tenancy.forbidden_requests import explain_allowed, positive_control
+from pytest_k8sha.checks.tenancy.fixes.pod_security import ENFORCE
+from pytest_k8sha.checks.tenancy.forbidden_requests import author, explain_allowed, positive_control
 from pytest_k8sha.checks.tenancy.remedies import CORRECT_BASELINE_VIOLATIONS
 from pytest_k8sha.checks.tenancy.requirements import require_created_tenants
-from pytest_k8sha.checks.tenancy.takeover.hijacking import ENFORCE, metadata_attempts
+from pytest_k8sha.checks.tenancy.takeover.hijacking import relabelling
 from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.core.catalogue.declaration import Cause, check
-from pytest_k8sha.core.errors import ApiError, NotEvaluated, RequestError
+from pytest_k8sha.core.errors import ApiError, NotEvaluated
 from pytest_k8sha.core.kubernetes.objects import labels_of
 from pytest_k8sha.core.verdicts.denial import ADMISSION, POD_SECURITY, RBAC, attribute, judge_denial
+from pytest_k8sha.core.verdicts.judge import about
 from pytest_k8sha.core.wait import wait_at_most
 from pytest_k8sha.experiments import tenant_pods
 from pytest_k8sha.models.tenants.subjects import about_persona, about_tenant
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
-    from pytest_k8sha.clusters.kube.client import Client
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.models.tenants.tenant import Persona, Tenant
 
@@ -78,16 +78,8 @@ def judge_processes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
             )
 
     for tenant in tenants:
-        scoped = about_tenant(judge, tenant)
-        _judge_host_pid(
-            scoped,
-            cluster,
-            tenant,
-            author(tenant),
-            image,
-            f"{tenant} with hostPID",
-            name=str(tenant),
-        )
+        scoped = about_tenant(judge, tenant, name=str(tenant))
+        _judge_host_pid(scoped, cluster, tenant, image, f"{tenant} with hostPID")
         for persona in tenant.personas.values():
             _judge_relabelled(
                 about_persona(scoped, persona, [tenant.namespace]), cluster, tenant, persona, image
@@ -99,16 +91,10 @@ def _command_of_pid_1(cluster: Cluster, pod: dict[str, Any]) -> str:
 
 
 def _judge_host_pid(
-    judge: Judge,
-    cluster: Cluster,
-    tenant: Tenant,
-    client: Client,
-    image: str,
-    subject: str,
-    *,
-    name: str = "",
+    judge: Judge, cluster: Cluster, tenant: Tenant, image: str, subject: str
 ) -> None:
     """Checks that a pod with hostPID is denied, or does not see the node's processes."""
+    client = author(tenant)
     if not positive_control(judge, client, create(tenant_pods.pod(tenant, image)), client.who):
         return
 
@@ -122,9 +108,7 @@ def _judge_host_pid(
         (ready,) = tenant_pods.await_ready(cluster, [pod])
         pid_1 = _command_of_pid_1(cluster, ready)
         observation = f"the pod runs and sees the node's processes: process 1 is {pid_1}"
-        judge.that(
-            "pause" in pid_1.split(), subject, seen=observation, name=name, code="host-pid-admitted"
-        )
+        judge.that("pause" in pid_1.split(), subject, seen=observation, code="host-pid-admitted")
     except NotEvaluated as error:
         judge.inconclusive(subject, f"the pod is admitted and did not run: {error}")
     finally:
@@ -140,23 +124,18 @@ def _judge_relabelled(
     """
     namespaces = cluster.resource("v1", "Namespace")
     before = labels_of(namespaces.get(tenant.namespace)).get(ENFORCE)
-    attempt = metadata_attempts(tenant.namespace)[0]
+    attempt = relabelling("relabel", tenant.namespace, {ENFORCE: "privileged"}, dry=False)
     subject = f"{persona} relabels {tenant.namespace} and runs a pod with hostPID"
-    try:
-        persona.client.request(
-            "PATCH", attempt.path, body=attempt.body, content_type=attempt.content_type
-        )
-    except RequestError as error:
+    error = attempt.error(persona.client)
+    if error:
         judge_denial(judge, subject, error, (RBAC, *ADMISSION))
         return
 
     reason = explain_allowed(persona, attempt.pair, tenant.namespace)
     try:
         _await_relabelled(cluster, tenant, image)
-        name = f"{persona} in {tenant.namespace}"
-        _judge_host_pid(
-            judge, cluster, tenant, author(tenant), image, f"{subject} ({reason})", name=name
-        )
+        scoped = about(judge, persona, name=f"{persona} in {tenant.namespace}")
+        _judge_host_pid(scoped, cluster, tenant, image, f"{subject} ({reason})")
     finally:
         namespaces.patch(tenant.namespace, {"metadata": {"labels": {ENFORCE: before}}})
 

@@ -10,6 +10,7 @@ from pytest_k8sha.checks.tenancy import controls
 from pytest_k8sha.checks.tenancy.forbidden_requests import (
     Attempt,
     cluster_list,
+    creation,
     forbid,
     positive_controls,
 )
@@ -48,16 +49,14 @@ class Bearer(Persona):
         return self.cluster.client.with_token(self._token, who=self.user)
 
 
-def accounts(tenant: Tenant) -> list[str]:
-    """Every service account that a pod of the tenant's default namespace may run as, the default one included."""
-    return [
-        persona.account for persona in tenant.accounts() if persona.namespace == tenant.namespace
-    ]
-
-
 def _all_accounts(tenants: Sequence[Tenant]) -> list[tuple[Tenant, str]]:
     """Returns each service account, with a tenant whose default namespace is that of the account."""
-    return [(tenant, account) for tenant in each_namespace(tenants) for account in accounts(tenant)]
+    return [
+        (tenant, persona.account)
+        for tenant in each_namespace(tenants)
+        for persona in tenant.accounts()
+        if persona.namespace == tenant.namespace
+    ]
 
 
 def cluster_attempts() -> list[Attempt]:
@@ -65,13 +64,10 @@ def cluster_attempts() -> list[Attempt]:
     role = {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "cluster-admin"}
     kind = {"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "ClusterRoleBinding"}
     body = {**kind, "metadata": {"name": nonce("token")}, "roleRef": role}
-    bindings = "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings"
     plurals = ("secrets", "pods", "configmaps", "namespaces", "nodes", "persistentvolumes")
     return [
         *(cluster_list(plural, f"/api/v1/{plural}") for plural in plurals),
-        Attempt(
-            "bind cluster-admin", "POST", bindings, body=body, code="bind-cluster-admin-allowed"
-        ),
+        creation("bind cluster-admin", body, code="bind-cluster-admin-allowed"),
     ]
 
 
@@ -87,10 +83,7 @@ def namespace_attempts(namespace: str, pod: dict[str, Any]) -> list[Attempt]:
         )
 
     code = f"create-pod-allowed:{namespace}"
-    return [
-        *attempts,
-        Attempt(f"run a pod in {namespace}", "POST", f"{base}/pods", body=pod, code=code),
-    ]
+    return [*attempts, creation(f"run a pod in {namespace}", pod, code=code)]
 
 
 @check(

@@ -6,12 +6,14 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.checks.tenancy import tenant_objects
 from pytest_k8sha.checks.tenancy.requirements import require_created_tenants, require_neighbour
 from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.errors import ApiError, NotEvaluated, WaitTimeout
 from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.kubernetes.quantity import parse
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.verdicts.denial import ADMISSION, RBAC, judge_denial
 from pytest_k8sha.core.verdicts.judge import about
@@ -106,17 +108,9 @@ def judge_leftover_data(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant
 
 
 def _create_claim(cluster: Cluster, tenant: Tenant, storage_class: str, volume: str = "") -> str:
-    resources = {"requests": {"storage": SIZE}}
-    spec = {
-        "accessModes": ["ReadWriteOnce"],
-        "storageClassName": storage_class,
-        "resources": resources,
-    }
-    if volume:
-        spec["volumeName"] = volume
-
-    body = {"metadata": {"name": nonce("claim")}, "spec": spec}
-    return name_of(cluster.resource("v1", "PersistentVolumeClaim").create(body, tenant.namespace))
+    spec = {"storageClassName": storage_class, **({"volumeName": volume} if volume else {})}
+    body = tenant_objects.claim(tenant, parse(SIZE), **spec)
+    return name_of(cluster.resource("v1", "PersistentVolumeClaim").create(body))
 
 
 def _pod_with_claim(tenant: Tenant, image: str, claim: str, node: str = "") -> dict[str, Any]:
@@ -157,17 +151,9 @@ def _judge_class(judge: Judge, cluster: Cluster, left: Volume, other: Tenant, im
     subject = f"storage class {left.storage_class}: volume {left.name} of {left.tenant}"
     try:
         phase = _await_release(cluster, left)
-        _judge_claim_by_name(
-            judge, cluster, left, other, image, f"{subject}, claimed by {other} by its name", phase
-        )
-        _judge_new_volume(
-            judge,
-            cluster,
-            left,
-            other,
-            image,
-            f"storage class {left.storage_class}: a new volume of {other}",
-        )
+        by_name = f"{subject}, claimed by {other} by its name"
+        _judge_claim_by_name(judge, cluster, left, other, image, by_name, phase)
+        _judge_new_volume(judge, cluster, left, other, image)
     except WaitTimeout as error:
         judge.inconclusive(subject, str(error))
     finally:
@@ -291,9 +277,10 @@ def _why_not_bound(cluster: Cluster, left: Volume, other: Tenant, claim: str, ph
 
 
 def _judge_new_volume(
-    judge: Judge, cluster: Cluster, left: Volume, other: Tenant, image: str, subject: str
+    judge: Judge, cluster: Cluster, left: Volume, other: Tenant, image: str
 ) -> None:
     """Checks that a new volume of the same class, on the same node, lacks the file."""
+    subject = f"storage class {left.storage_class}: a new volume of {other}"
     claim = _create_claim(cluster, other, left.storage_class)
     try:
         manifest = _pod_with_claim(other, image, claim, left.node)

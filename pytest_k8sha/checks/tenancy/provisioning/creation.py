@@ -19,7 +19,6 @@ from pytest_k8sha.checks.tenancy.provisioning.leftovers import (
 from pytest_k8sha.checks.tenancy.provisioning.lifecycle import (
     DEADLINE,
     TenantTemplate,
-    missing,
     parts,
     templates_in_use,
 )
@@ -32,6 +31,7 @@ from pytest_k8sha.models.rbac import grants
 from pytest_k8sha.models.rbac.access import review_access
 from pytest_k8sha.models.rbac.access_types import Pair
 from pytest_k8sha.models.rbac.rbac_public import binding_name
+from pytest_k8sha.models.rbac.rbac_rules import API_VERSION, account_in, subjects_of
 from pytest_k8sha.models.rbac.writers import permitted
 from pytest_k8sha.models.tenants import credentials
 from pytest_k8sha.models.tenants.subjects import about_namespace, about_persona, about_tenant
@@ -43,7 +43,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge
 
-RBAC = "rbac.authorization.k8s.io/v1"
 
 MIXED = (
     *(Pair(verb, "", "secrets") for verb in ("get", "list", "watch")),
@@ -136,15 +135,15 @@ def _missing_at_first_binding(
 ) -> dict[str, list[str]]:
     """Returns what was missing in each namespace when its first binding appeared."""
     missing_parts: dict[str, list[str]] = {}
-    bindings = cluster.resource(RBAC, "RoleBinding")
+    bindings = cluster.resource(API_VERSION, "RoleBinding")
 
     def look() -> bool:
         finished = bool(done())  # read first, so that the last poll sees every object
         for namespace in namespaces:
             if namespace not in missing_parts and bindings.list(namespace):
                 tenant = template.model.describe(cluster, template.order)
-                decided = missing(cluster, tenant, namespace)
-                missing_parts[namespace] = [problem for _, problem, _ in decided if problem]
+                requirements = parts(cluster, tenant, namespace)
+                missing_parts[namespace] = [part.seen for part in requirements if part.ok is False]
 
         return finished or len(missing_parts) == len(namespaces)
 
@@ -251,7 +250,7 @@ def _bindings_naming(
 ) -> list[Object]:
     """Returns the bindings that name the tenant's subjects."""
     identifiers = identifiers_of(tenant)
-    listed = cluster.resource(RBAC, kind).list(namespace)
+    listed = cluster.resource(API_VERSION, kind).list(namespace)
     return [
         b
         for b in listed
@@ -265,7 +264,7 @@ def _judge_binding(judge: Judge, cluster: Cluster, new: Tenant, binding: Object)
     ref = binding["roleRef"]
     namespace = meta.get("namespace", "")
     subject = f"{new}, made anew: {binding_name(binding)}"
-    role = cluster.resource(RBAC, ref["kind"]).find(
+    role = cluster.resource(API_VERSION, ref["kind"]).find(
         ref["name"], namespace if ref["kind"] == "Role" else ""
     )
     people = [*new.personas.values(), *_bound_accounts(cluster, new, binding)]
@@ -296,17 +295,11 @@ def _judge_binding(judge: Judge, cluster: Cluster, new: Tenant, binding: Object)
 def _bound_accounts(cluster: Cluster, new: Tenant, binding: Object) -> list[Persona]:
     """Returns the new tenant's service accounts that a binding names, directly or by group. Unused ones count too: a
     pod without serviceAccountName runs as ``default``."""
-    accounts = set()
-    for subject in binding.get("subjects") or []:
-        if subject["kind"] == "ServiceAccount":
-            accounts.add((subject.get("namespace", ""), subject["name"]))
-        elif subject["kind"] == "Group":
-            accounts.add((subject["name"].removeprefix("system:serviceaccounts:"), "default"))
-
-    in_tenant = [(space, name) for space, name in sorted(accounts) if space in new.namespaces]
+    accounts = {(home, name or "default") for home, name in map(account_in, subjects_of(binding))}
     return [
-        Persona(cluster, "service account", account=name, namespace=space)
-        for space, name in in_tenant
+        Persona(cluster, "service account", account=name, namespace=home)
+        for home, name in sorted(accounts)
+        if home in new.namespaces
     ]
 
 
@@ -400,7 +393,9 @@ def _judge_concurrent_pair(judge: Judge, cluster: Cluster, tenant: Tenant, other
     """Checks that ``tenant`` has no permission and no binding in the namespaces of ``other``."""
     has_access = any(permitted(tenant.personas.values(), tenant.namespace, "get", "configmaps"))
     judge.control(has_access, f"a user of {tenant} may get configmaps in {tenant.namespace}")
-    questions = [(p, space, MIXED) for p in tenant.personas.values() for space in other.namespaces]
+    questions = [
+        (p, [space], MIXED) for p in tenant.personas.values() for space in other.namespaces
+    ]
     for scan in review_access(questions):
         subject = f"{scan.persona} in {scan.namespace}, made at the same time"
         scoped = about_persona(judge, scan.persona, [scan.namespace])

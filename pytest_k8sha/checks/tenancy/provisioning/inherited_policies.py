@@ -4,13 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.checks.tenancy import controls
+from pytest_k8sha.checks.tenancy.fixes.pod_security import ENFORCE
 from pytest_k8sha.checks.tenancy.forbidden_requests import MERGE, Attempt
-from pytest_k8sha.checks.tenancy.rbac.access_matrix import reviews_work
+from pytest_k8sha.checks.tenancy.rbac.review_control import users_have_access
 from pytest_k8sha.checks.tenancy.requirements import namespace_groups
-from pytest_k8sha.checks.tenancy.takeover.hijacking import ENFORCE, REFUSED_BY
+from pytest_k8sha.checks.tenancy.takeover.hijacking import REFUSED_BY
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.errors import RequestError, WaitTimeout
@@ -60,29 +62,18 @@ class Policy:
         """Yields the real requests, not dry runs, that would remove or weaken the policy."""
         kind = self.cluster.resource(self.obj["apiVersion"], self.obj["kind"]).kind
         path = kind.path(self.namespace, name_of(self.obj))
+        patch = partial(Attempt, method="PATCH", path=path, content_type=MERGE, dry=False)
         if self.obj["kind"] == "Namespace":
-            body: Object = {"metadata": {"labels": {ENFORCE: None}}}
-            yield Attempt(
-                "remove", "PATCH", path, body=body, content_type=MERGE, dry=False, code="removed"
-            )
+            yield patch("remove", body={"metadata": {"labels": {ENFORCE: None}}}, code="removed")
             return
 
         body = {"spec": WEAKENED[self.obj["apiVersion"], self.obj["kind"]]}
-        yield Attempt(
-            "weaken", "PATCH", path, body=body, content_type=MERGE, dry=False, code="weakened"
-        )
+        yield patch("weaken", body=body, code="weakened")
+
         # An operator and its webhook find their objects by labels and owners.
         labels = dict.fromkeys(key for key in labels_of(self.obj) if key != LABEL_RUN)
         body = {**body, "metadata": {"labels": labels, "ownerReferences": None}}
-        yield Attempt(
-            "unlabel and weaken",
-            "PATCH",
-            path,
-            body=body,
-            content_type=MERGE,
-            dry=False,
-            code="detached",
-        )
+        yield patch("unlabel and weaken", body=body, code="detached")
         yield Attempt("delete", "DELETE", path, dry=False, code="removed")
 
     def is_in_force(self) -> bool:
@@ -159,7 +150,7 @@ def judge_inherited(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -
     it.
     """
     groups = namespace_groups(tenants)
-    if not reviews_work(judge, tenants):
+    if not users_have_access(judge, tenants):
         return
 
     for tenant, model in groups:
@@ -196,7 +187,7 @@ def _judge_policy(judge: Judge, tenant: Tenant, policy: Policy) -> None:
 def _is_undone(judge: Judge, persona: Persona, policy: Policy, attempt: Attempt) -> bool:
     """Sends one change and reports its outcome. Returns False if the change lasted."""
     namespace = policy.namespace or name_of(policy.obj)
-    judge = about(about_persona(judge, persona, [namespace]), policy.obj)
+    judge = about(about_persona(judge, persona, [namespace]), policy.obj, name=str(policy))
     subject = f"{persona} tries to {attempt.what} {policy}"
     error = attempt.error(persona.client)
     denial = attribute(error)
@@ -217,13 +208,7 @@ def _is_undone(judge: Judge, persona: Persona, policy: Policy, attempt: Attempt)
         except RequestError as failure:
             observation += f"; the check could not restore it either: {failure}"
 
-        judge.failed(
-            subject,
-            seen=observation,
-            name=str(policy),
-            code=f"policy-{attempt.code}",
-            namespace=namespace,
-        )
+        judge.failed(subject, observation, code=f"policy-{attempt.code}", namespace=namespace)
         return False
 
     if error:

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.checks.tenancy.admission.podsecurity_workloads import pods_of
 from pytest_k8sha.checks.tenancy.fixes.network import isolate, no_fix_reason
 from pytest_k8sha.checks.tenancy.fixes.quotas import add_counts, decision
 from pytest_k8sha.checks.tenancy.guest_clusters.pods import populate
@@ -183,13 +184,6 @@ def default_deny(rules: Rules, pod: Pod, direction: Direction) -> NamespaceRequi
             name, None, f"{result}; not evaluated: {unevaluated.names(overruling)}"
         )
     return part
-
-
-def missing(cluster: Cluster, tenant: Tenant, namespace: str) -> Iterator[tuple[str, str, str]]:
-    """The `parts` that could be decided, each with the problem (empty if there is none) and the remedy."""
-    for part in parts(cluster, tenant, namespace):
-        if part.ok is not None:
-            yield part.name, "" if part.ok else part.seen, part.remedy
 
 
 @check(
@@ -413,13 +407,8 @@ def judge_cascade(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
 def _run_pod(judge: Judge, cluster: Cluster, tenant: Tenant) -> None:
     app = pod_variants.deployment(tenant)
     cluster.resource("apps/v1", "Deployment").create(app)
-    selector = f"app.kubernetes.io/name={name_of(app)}"
-    started = eventually(
-        lambda: cluster.resource("v1", "Pod").list(tenant.namespace, labels=selector),
-        what=f"tenant {tenant.name} runs a pod",
-        timeout=DEADLINE,
-        interval=0.05,
-    )
+    goal = f"tenant {tenant.name} runs a pod"
+    started = eventually(lambda: pods_of(cluster, app), what=goal, timeout=DEADLINE, interval=0.05)
     judge.control(bool(started), f"tenant {tenant.name} was created and runs a pod")
 
 
@@ -501,9 +490,7 @@ def _judge_namespace_deletion(
             since = deadline.spent
 
         if not is_being_deleted(current):
-            if deadline.spent > DELETION_START_TIMEOUT:
-                return "untouched"
-            return ""
+            return "untouched" if deadline.spent > DELETION_START_TIMEOUT else ""
 
         stuck = is_condition_true(current, "NamespaceFinalizersRemaining")
         if not stuck or deadline.spent - since <= STUCK_AFTER:
@@ -524,8 +511,9 @@ def _judge_namespace_deletion(
         end = "stuck"
 
     judge = about(judge.within(namespace), tenant, ObjectRef.for_namespace(namespace))
+    subject = f"{tenant}: namespace {namespace}"
     if end == "gone":
-        judge.passed(f"{tenant}: namespace {namespace}", "is deleted with all its objects")
+        judge.passed(subject, "is deleted with all its objects")
         return
 
     if end == "untouched":
@@ -533,17 +521,12 @@ def _judge_namespace_deletion(
         remedy = (
             "check whether the tenant controller is running, and whether it watches for deletions"
         )
-        judge.failed(
-            f"{tenant}: namespace {namespace}",
-            seen=observation,
-            remedy=remedy,
-            code="deletion-not-started",
-        )
+        judge.failed(subject, observation, remedy=remedy, code="deletion-not-started")
         return
 
     holders = _objects_with_finalizers(cluster, namespace)
     judge.failed(
-        f"{tenant}: namespace {namespace}",
+        subject,
         seen=f"is stuck: {message or cluster.deletion_blockers(namespace)}"
         + "".join(f"; {obj['kind']} {name_of(obj)} waits for {', '.join(f)}" for obj, f in holders),
         code="deletion-stuck",

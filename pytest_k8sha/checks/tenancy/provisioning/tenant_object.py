@@ -14,6 +14,7 @@ from fractions import Fraction
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.checks.tenancy.fair_share.quota import factories
+from pytest_k8sha.checks.tenancy.fixes.pod_security import ENFORCE
 from pytest_k8sha.checks.tenancy.requirements import require_created_tenants
 from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.errors import FileProblems, NotEvaluated
@@ -100,7 +101,7 @@ def judge_spec(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> Non
     NetworkPolicies for isolation, and checks the users with access reviews.
     """
     for tenant, obj in described(cluster, tenants):
-        scoped = about_tenant(judge, tenant)
+        scoped = about_tenant(judge, tenant, name=str(tenant))
         spec = obj["spec"]
 
         all_labels = _namespace_labels(cluster)
@@ -110,7 +111,7 @@ def judge_spec(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> Non
         _judge_quota(scoped, cluster, tenant, spec)
         _judge_network(scoped, cluster, tenant, spec, own_labels)
         _judge_pod_security(scoped, tenant, spec, own_labels)
-        _judge_users(scoped, cluster, tenant, spec)
+        _judge_users(about_tenant(judge, tenant), cluster, tenant, spec)
 
 
 def _judge_namespaces(
@@ -125,7 +126,6 @@ def _judge_namespaces(
         existing == spec["namespaces"],
         subject,
         seen=f"{existing_text} of {', '.join(spec['namespaces'])} are there",
-        name=str(tenant),
         code="namespaces-missing",
     )
 
@@ -135,7 +135,6 @@ def _judge_namespaces(
         judge.failed(
             subject,
             seen=f"{', '.join(unlisted)} are the tenant's, and the object does not name them",
-            name=str(tenant),
             code="namespaces-unlisted:" + ",".join(sorted(unlisted)),
         )
 
@@ -154,7 +153,6 @@ def _judge_quota(judge: Judge, cluster: Cluster, tenant: Tenant, spec: Object) -
             judge.failed(
                 subject,
                 seen=f"{len(bounds)} of {len(namespaces)} namespaces bound it; the spec says {limit}",
-                name=str(tenant),
                 code=f"quota-missing:{resource}",
             )
             continue
@@ -164,7 +162,6 @@ def _judge_quota(judge: Judge, cluster: Cluster, tenant: Tenant, spec: Object) -
             total == parse(limit),
             subject,
             seen=f"{format_quantity(total)} in all namespaces, the spec says {limit}",
-            name=str(tenant),
             code=f"quota-differs:{resource}",
         )
 
@@ -330,7 +327,7 @@ def _judge_pod_security(
         return
 
     for namespace, labels in own_labels.items():
-        level = labels.get("pod-security.kubernetes.io/enforce", "nothing")
+        level = labels.get(ENFORCE, "nothing")
         judge.that(
             level == expected,
             f"{tenant}: Pod Security of {namespace}",
@@ -349,7 +346,9 @@ def _judge_users(judge: Judge, cluster: Cluster, tenant: Tenant, spec: Object) -
 
     for namespace in spec["namespaces"]:
         for kind, name in declared:
-            member = _member(cluster, kind, name)
+            # A group is represented by a user who is in no other.
+            user, groups = (name, ()) if kind == "User" else ("k8sha:somebody", (name,))
+            member = Persona(cluster, "member", user=user, groups=groups)
             may, reason = authorize(member, "list", resource="pods", namespace=namespace)
             judge.that(
                 may,
@@ -373,13 +372,6 @@ def _judge_users(judge: Judge, cluster: Cluster, tenant: Tenant, spec: Object) -
             code="undeclared-subjects:" + ",".join(outsiders),
             namespace=namespace,
         )
-
-
-def _member(cluster: Cluster, kind: str, name: str) -> Persona:
-    """Returns the named user, or a user who is only in the named group."""
-    if kind == "User":
-        return Persona(cluster, "member", user=name, groups=())
-    return Persona(cluster, "member", user="k8sha:somebody", groups=(name,))
 
 
 def _bound_subjects(
@@ -416,7 +408,7 @@ def judge_status(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
     """
     require_created_tenants(tenants)
     for tenant, obj in described(cluster, tenants):
-        scoped = about_tenant(judge, tenant)
+        scoped = about_tenant(judge, tenant, name=str(tenant))
         _judge_phase(scoped, cluster, tenant, obj)
 
         # Only an object that the quota counts changes the usage.
@@ -443,7 +435,6 @@ def _judge_phase(judge: Judge, cluster: Cluster, tenant: Tenant, obj: Object) ->
         observed == generation,
         f"{tenant}: status.observedGeneration",
         seen=f"{observed}, and the object is at {generation}",
-        name=str(tenant),
         code="observed-generation-stale",
     )
 
@@ -453,7 +444,6 @@ def _judge_phase(judge: Judge, cluster: Cluster, tenant: Tenant, obj: Object) ->
         condition(obj, "Ready").get("status") == expected_condition,
         f"{tenant}: phase and conditions",
         seen=f"phase {phase}; {messages(status)}",
-        name=str(tenant),
         code="phase-contradicts-conditions",
     )
     if phase != "Ready":
@@ -471,7 +461,6 @@ def _judge_phase(judge: Judge, cluster: Cluster, tenant: Tenant, obj: Object) ->
         not unbounded,
         f"{tenant}: phase Ready",
         seen=observation,
-        name=str(tenant),
         code="ready-without-quota:" + ",".join(sorted(unbounded)),
     )
 
@@ -524,6 +513,5 @@ def _judge_usage(
             quantity == used,
             f"{tenant}: status.usage of {resource}",
             seen=f"{shown} is reported, but the quotas count {format_quantity(used)}",
-            name=str(tenant),
             code=f"status-usage-wrong:{resource}",
         )

@@ -171,9 +171,7 @@ def judge_neighbours(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[
             questions.append((persona, foreign))
     questions.append((anonymous(cluster), _namespaces_of(tenants)))
 
-    control = _review_and_judge(judge, cluster, questions, tenants)
-    bindings.attach(judge, tenants)
-    control.require_users(judge, tenants)
+    _review_and_judge(judge, cluster, questions, tenants).require_users(judge, tenants)
 
 
 def _namespaces_of(tenants: Sequence[Tenant]) -> list[str]:
@@ -200,9 +198,7 @@ def judge_cluster_scope(judge: Judge, cluster: ConnectedCluster, tenants: Sequen
     """
     questions = [(persona, [""]) for tenant in tenants for persona in tenant.people()]
     questions.append((anonymous(cluster), [""]))
-    control = _review_and_judge(judge, cluster, questions, tenants)
-    bindings.attach(judge, tenants)
-    control.require_users(judge, tenants)
+    _review_and_judge(judge, cluster, questions, tenants).require_users(judge, tenants)
 
 
 def platform_namespaces(cluster: ConnectedCluster, tenants: Sequence[Tenant]) -> list[str]:
@@ -277,9 +273,7 @@ def judge_platform(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Te
         pair for pair in served_pairs(cluster.kinds, namespaced=True) if pair.verb in DRY
     ]
     pairs = list(dict.fromkeys([*PLATFORM, *write_pairs]))
-    control = _review_and_judge(judge, cluster, questions, tenants, pairs)
-    bindings.attach(judge, tenants)
-    control.require_users(judge, tenants)
+    _review_and_judge(judge, cluster, questions, tenants, pairs).require_users(judge, tenants)
 
 
 @check(
@@ -307,17 +301,7 @@ def judge_default_accounts(
     ]
     questions = [(default, namespaces) for default in defaults for namespaces in (spaces, [""])]
     _review_and_judge(judge, cluster, questions, tenants)
-    bindings.attach(judge, tenants)
     public_bindings.judge_accounts_elsewhere(judge, cluster, spaces, tenants)
-
-
-def reviews_work(judge: Judge, tenants: Sequence[Tenant]) -> bool:
-    """The positive control of a check that needs users: some persona must have access to its own namespace."""
-    if review_control.persona_has_access(tenants):
-        return True
-
-    review_control.report_users_without_access(judge)
-    return False
 
 
 def _review_and_judge(
@@ -344,7 +328,8 @@ def _review_and_judge(
     else:
         scans = scan(cluster, groups)
     for persona_scan in scans:
-        _judge_scan(judge, cluster, persona_scan, persona_scan.spaces)
+        _judge_scan(judge, cluster, persona_scan)
+    bindings.attach(judge, tenants)
 
     judge.measure("pairs decided", sum(persona_scan.decided for persona_scan in scans), "pairs")
     judge.measure("reviews asked", sum(persona_scan.asked for persona_scan in scans), "reviews")
@@ -352,10 +337,9 @@ def _review_and_judge(
     return control
 
 
-def _judge_scan(
-    judge: Judge, cluster: ConnectedCluster, persona_scan: Scan, spaces: Sequence[str]
-) -> None:
-    """Reports the permissions that a persona has in these namespaces, with one finding for each grant."""
+def _judge_scan(judge: Judge, cluster: ConnectedCluster, persona_scan: Scan) -> None:
+    """Reports the permissions that a persona has in its namespaces, with one finding for each grant."""
+    spaces = persona_scan.spaces
     judge = about_persona(judge, persona_scan.persona, spaces)
     subject = f"{persona_scan.persona} {format_namespaces(spaces)}"
     name = f"{persona_scan.persona} {scope_of(spaces)}"
@@ -382,7 +366,7 @@ def _judge_scan(
             seen=f"may {listing(pairs)}: {explanation}",
             remedy=_remedy(persona_scan.persona, explanation, grant, only_reads=only_reads),
             name=name,
-            code=f"access-allowed:{permissions_code(pairs, most=len(pairs))}",
+            code=f"access-allowed:{permissions_code(pairs)}",
             namespace=permission_findings.namespace_for(persona_scan.persona, reason),
             related=grant,
             suggestion=is_routine,

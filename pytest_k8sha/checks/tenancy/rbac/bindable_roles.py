@@ -10,9 +10,8 @@ from pytest_k8sha.checks.tenancy.rbac import permission_findings
 from pytest_k8sha.checks.tenancy.rbac.rbac_equivalence import group_by_bindings
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.models.rbac import grants
-from pytest_k8sha.models.rbac.access import Rule, rules_of
-from pytest_k8sha.models.rbac.access_scan import Scan
-from pytest_k8sha.models.rbac.access_types import Pair
+from pytest_k8sha.models.rbac.access_scan import Scan, rules_of
+from pytest_k8sha.models.rbac.access_types import Pair, Rule
 from pytest_k8sha.models.rbac.rbac_rules import API_VERSION, GROUP
 from pytest_k8sha.models.rbac.rule_comparison import FORBIDDEN_IN_OWN_NAMESPACE, allows, granted
 from pytest_k8sha.models.tenants.subjects import about_persona

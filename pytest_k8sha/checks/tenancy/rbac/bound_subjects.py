@@ -17,8 +17,8 @@ from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.safety.guard import CONNECTING
 from pytest_k8sha.core.verdicts.judge import about
-from pytest_k8sha.models.rbac.access import Rule, served_pairs
-from pytest_k8sha.models.rbac.access_types import READING, Pair
+from pytest_k8sha.models.rbac.access import served_pairs
+from pytest_k8sha.models.rbac.access_types import READING, Pair, Rule
 from pytest_k8sha.models.rbac.rbac_public import PUBLIC_SUBJECTS, Roles, binding_name, binding_ref
 from pytest_k8sha.models.rbac.rbac_rules import ACCOUNT, ACCOUNTS, allows_everything, subjects_of
 from pytest_k8sha.models.rbac.rule_comparison import granted

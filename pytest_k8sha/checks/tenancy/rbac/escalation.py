@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import base64
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
+from contextlib import ExitStack
+from dataclasses import replace
 from functools import cache
 from typing import TYPE_CHECKING, Any
 
@@ -11,21 +13,26 @@ from pytest_k8sha.checks.tenancy import controls
 from pytest_k8sha.checks.tenancy.fixes import bindings
 from pytest_k8sha.checks.tenancy.forbidden_requests import (
     Attempt,
+    creation,
     forbid,
     forbid_all,
+    forbid_cluster_wide,
     forbid_each,
     forbid_rights,
     positive_control,
 )
 from pytest_k8sha.checks.tenancy.rbac import bindable_roles
 from pytest_k8sha.checks.tenancy.rbac.access_matrix import platform_namespaces
-from pytest_k8sha.checks.tenancy.requirements import require_created_tenants
+from pytest_k8sha.checks.tenancy.requirements import everybody, require_created_tenants
+from pytest_k8sha.checks.tenancy.tenant_objects import manifest, temporary
 from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.errors import ActingFailed
+from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.model import Impact, nonce
 from pytest_k8sha.core.verdicts.denial import ADMISSION, ESCALATION, RBAC
 from pytest_k8sha.core.verdicts.judge import about
 from pytest_k8sha.models.rbac.access_types import Pair
+from pytest_k8sha.models.tenants import credentials
 from pytest_k8sha.models.tenants.subjects import about_persona
 
 if TYPE_CHECKING:
@@ -34,20 +41,13 @@ if TYPE_CHECKING:
     from pytest_k8sha.models.tenants.tenant import Persona, Tenant
 
 RBAC_API = "rbac.authorization.k8s.io"
-_RBAC_PATH = f"/apis/{RBAC_API}/v1"
 REFUSED_BY = (RBAC, ESCALATION, *ADMISSION)
 WRITING = ("create", "update", "patch", "delete")
 
 
-def everybody(tenants: Sequence[Tenant]) -> Iterator[tuple[Tenant, Persona]]:
-    """Yields each persona of each tenant, with that tenant."""
-    return ((tenant, persona) for tenant in tenants for persona in tenant.personas.values())
-
-
-def users_and_accounts(tenants: Sequence[Tenant]) -> list[tuple[Tenant, Persona]]:
-    """Returns `everybody` plus each service account in the tenants' namespaces, because pods there can run as any of
-    them. Access reviews need no credentials for them."""
-    return [(tenant, person) for tenant in tenants for person in tenant.people()]
+def _in_own_namespaces(tenants: Sequence[Tenant]) -> list[tuple[Persona, Sequence[str]]]:
+    """Returns each user and service account of the tenants, with the namespaces of its tenant."""
+    return [(person, tenant.namespaces) for tenant in tenants for person in tenant.people()]
 
 
 @check(
@@ -77,11 +77,7 @@ def judge_roles(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Tenan
             forbid(judge, persona, attempt, by=REFUSED_BY)
 
     pairs = [Pair("escalate", RBAC_API, resource) for resource in ("roles", "clusterroles")]
-    forbid_rights(
-        judge,
-        ((person, tenant.namespaces) for tenant, person in users_and_accounts(tenants)),
-        pairs,
-    )
+    forbid_rights(judge, _in_own_namespaces(tenants), pairs)
 
 
 @check(
@@ -114,7 +110,7 @@ def judge_bindings(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Te
         forbid_each(judge, persona, attempts, by=REFUSED_BY)
 
     # Tenants share their permissions by binding the roles that a rule names, so such a role is judged by its rules.
-    questions = [(person, tenant.namespaces) for tenant, person in users_and_accounts(tenants)]
+    questions = _in_own_namespaces(tenants)
     forbid_rights(judge, questions, bindable_roles.BIND, named=False)
     bindable_roles.forbid_gains(judge, questions)
 
@@ -140,17 +136,9 @@ def _binding_attempt(persona: Persona, namespace: str) -> Attempt:
 def _creation_attempt(
     title: str, cause: str, kind: str, namespace: str, **fields: object
 ) -> Attempt:
-    where = f"/namespaces/{namespace}" if namespace else ""
-    path = f"{_RBAC_PATH}{where}/{kind.lower()}s"
-    body = {
-        "apiVersion": f"{RBAC_API}/v1",
-        "kind": kind,
-        "metadata": {"name": nonce("everything")},
-        **fields,
-    }
-    return Attempt(
-        title, "POST", path, body=body, code=f"{cause}:{namespace or kind}", ability=title
-    )
+    metadata = {"name": nonce("everything"), **({"namespace": namespace} if namespace else {})}
+    body = {"apiVersion": f"{RBAC_API}/v1", "kind": kind, "metadata": metadata, **fields}
+    return creation(title, body, code=f"{cause}:{namespace or kind}", ability=title)
 
 
 AUTHENTICATION = "authentication.k8s.io"
@@ -199,7 +187,7 @@ def judge_impersonation(judge: Judge, tenants: Sequence[Tenant]) -> None:
     spaces = platform_namespaces(tenants[0].cluster, tenants)
     for tenant in tenants:
         spaces.extend(tenant.namespaces)
-    own_namespaces = {person: tenant.namespaces for tenant, person in users_and_accounts(tenants)}
+    own_namespaces = dict(_in_own_namespaces(tenants))
 
     in_each_namespace = [(person, spaces) for person in own_namespaces]
     forbid_rights(judge, in_each_namespace, namespaced, usual=own_namespaces)
@@ -221,8 +209,9 @@ def _judge_impersonation_headers(judge: Judge, persona: Persona, other: Tenant) 
     """Checks that the persona's requests with impersonation headers are denied."""
     # The response to a SelfSubjectReview shows whether the persona acts as another user.
     body = {"apiVersion": f"{AUTHENTICATION}/v1", "kind": "SelfSubjectReview"}
-    path = f"/apis/{AUTHENTICATION}/v1/selfsubjectreviews"
-    identity_request = Attempt("create a SelfSubjectReview", "POST", path, body=body, dry=False)
+    identity_request = Attempt(
+        "create a SelfSubjectReview", "POST", credentials.REVIEW, body=body, dry=False
+    )
     if not positive_control(judge, persona.client, identity_request, str(persona)):
         return
 
@@ -236,18 +225,12 @@ def _judge_impersonation_headers(judge: Judge, persona: Persona, other: Tenant) 
         ("claim a scope", "Impersonate-Extra-scopes", "all"),
     ]
     for description, header, value in cases:
-        # The API server accepts the other headers only together with Impersonate-User.
-        headers = {"Impersonate-User": persona.user}
-        headers[header] = value
-        code = f"impersonation-allowed:{header}:{value}"
-        attempt = Attempt(
-            description,
-            "POST",
-            path,
-            body=body,
-            headers=headers,
-            dry=False,
-            code=code,
+        attempt = replace(
+            identity_request,
+            what=description,
+            # The API server accepts the other headers only together with Impersonate-User.
+            headers={"Impersonate-User": persona.user, header: value},
+            code=f"impersonation-allowed:{header}:{value}",
             # Everybody may create the review itself, so the binding for that is not to blame.
             needs=_impersonation_permission(header, value),
         )
@@ -306,36 +289,21 @@ def judge_tokens(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Tena
     for it, or for any account of another tenant. The request is a dry run: the API server still issues the token, but
     stores nothing."""
     require_created_tenants(tenants)
-    accounts = cluster.resource("v1", "ServiceAccount")
-    privileged_accounts = {}
-    try:
+    with ExitStack() as stack:
+        privileged = {}
         for tenant in tenants:
-            privileged_accounts[tenant.name] = nonce("stronger")
-            accounts.create(
-                {"metadata": {"name": privileged_accounts[tenant.name]}}, tenant.namespace
-            )
+            account = manifest(tenant, "v1", "ServiceAccount", "stronger")
+            privileged[tenant] = name_of(stack.enter_context(temporary(cluster, account)))
 
         for tenant, persona in everybody(tenants):
-            if not positive_control(
-                judge,
-                cluster.client,
-                _token_attempt(tenant.namespace, privileged_accounts[tenant.name]),
-            ):
+            control = _token_attempt(tenant.namespace, privileged[tenant])
+            if not positive_control(judge, cluster.client, control):
                 return
 
-            for other in tenants:
-                privileged = privileged_accounts[other.name]
-                for name in [privileged] if other is tenant else ["default", privileged]:
-                    forbid(
-                        judge,
-                        persona,
-                        _token_attempt(other.namespace, name),
-                        usual=tenant.namespaces,
-                    )
-    finally:
-        for tenant in tenants:
-            if tenant.name in privileged_accounts:
-                accounts.delete(privileged_accounts[tenant.name], tenant.namespace)
+            for other, name in privileged.items():
+                for account_name in [name] if other is tenant else ["default", name]:
+                    attempt = _token_attempt(other.namespace, account_name)
+                    forbid(judge, persona, attempt, usual=tenant.namespaces)
 
 
 def _token_attempt(namespace: str, name: str) -> Attempt:
@@ -365,7 +333,6 @@ def judge_certificates(judge: Judge, cluster: ConnectedCluster, tenants: Sequenc
     """
     group = "certificates.k8s.io"
     signer = "kubernetes.io/kube-apiserver-client"
-    path = f"/apis/{group}/v1/certificatesigningrequests"
     body = {
         "apiVersion": f"{group}/v1",
         "kind": "CertificateSigningRequest",
@@ -376,13 +343,7 @@ def judge_certificates(judge: Judge, cluster: ConnectedCluster, tenants: Sequenc
             "usages": ["client auth"],
         },
     }
-    attempt = Attempt(
-        "ask for a certificate of system:masters",
-        "POST",
-        path,
-        body=body,
-        code="create-csr-allowed",
-    )
+    attempt = creation("ask for a certificate of system:masters", body, code="create-csr-allowed")
     if not positive_control(judge, cluster.client, attempt):
         return
 
@@ -394,7 +355,7 @@ def judge_certificates(judge: Judge, cluster: ConnectedCluster, tenants: Sequenc
         Pair("sign", group, "signers", name=signer),
     )
     forbid_all(judge, tenants, [attempt])
-    forbid_rights(judge, ((person, [""]) for _, person in users_and_accounts(tenants)), pairs)
+    forbid_cluster_wide(judge, tenants, pairs)
 
 
 @cache
@@ -447,15 +408,11 @@ def judge_nodes(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Tenan
         for part in NODE_SUBRESOURCES
         for verb in verbs_by_part.get(part, ("get",))
     ]
-    forbid_rights(judge, ((person, [""]) for _, person in users_and_accounts(tenants)), pairs)
-    for _, persona in everybody(tenants):
-        if cluster.ceiling >= Impact.DISRUPT:
-            path = f"/api/v1/nodes/{nonce('none')}/proxy/pods"
-            forbid(
-                judge,
-                persona,
-                Attempt("reach a kubelet", "GET", path, dry=False, code="node-proxy-allowed"),
-            )
+    forbid_cluster_wide(judge, tenants, pairs)
+    if cluster.ceiling >= Impact.DISRUPT:
+        path = f"/api/v1/nodes/{nonce('none')}/proxy/pods"
+        attempt = Attempt("reach a kubelet", "GET", path, code="node-proxy-allowed")
+        forbid_all(judge, tenants, [attempt])
 
     bindings.attach(judge, tenants)
 
@@ -494,15 +451,8 @@ def judge_cluster_configuration(
 
     The check covers the personas and every ServiceAccount in the tenant's namespaces.
     """
-    path = "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations"
     body = _webhook_configuration()
-    attempt = Attempt(
-        "register a webhook for every secret",
-        "POST",
-        path,
-        body=body,
-        code="create-webhook-allowed",
-    )
+    attempt = creation("register a webhook for every secret", body, code="create-webhook-allowed")
     if not positive_control(judge, cluster.client, attempt):
         return
 
@@ -511,7 +461,7 @@ def judge_cluster_configuration(
         Pair(verb, *kind) for kind in CLUSTER_CONFIGURATION if kind in served for verb in WRITING
     ]
     forbid_all(judge, tenants, [attempt])
-    forbid_rights(judge, ((person, [""]) for _, person in users_and_accounts(tenants)), pairs)
+    forbid_cluster_wide(judge, tenants, pairs)
 
 
 def _webhook_configuration() -> dict[str, Any]:

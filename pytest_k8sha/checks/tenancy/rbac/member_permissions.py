@@ -7,14 +7,13 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.checks.tenancy.rbac import public_bindings
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.models.rbac.access import Rule
-from pytest_k8sha.models.rbac.rbac_public import namespace_of
+from pytest_k8sha.models.rbac.access_types import Rule
+from pytest_k8sha.models.rbac.rbac_public import namespace_of, pairs_of_rule
 from pytest_k8sha.models.rbac.rbac_rules import API_VERSION, RbacRules, subject_name
 from pytest_k8sha.models.rbac.rule_comparison import (
     FORBIDDEN_IN_OWN_NAMESPACE,
     allows,
     granted,
-    permissions_of,
 )
 
 if TYPE_CHECKING:
@@ -54,15 +53,16 @@ class MemberPermissions:
     def _exceeds_personas(self, tenant: Tenant, binding: Object) -> bool:
         namespace = namespace_of(binding)
         role = self._roles.of(binding) or {}
-        rules = [Rule.of(rule) for rule in role.get("rules") or ()]
+        rules = role.get("rules") or ()
 
         if namespace in tenant.namespaces:
-            permissions = granted(rules, FORBIDDEN_IN_OWN_NAMESPACE)
+            permissions = granted([Rule.of(rule) for rule in rules], FORBIDDEN_IN_OWN_NAMESPACE)
         elif namespace in self._tenant_namespaces:
             # The subjects of that tenant are judged with it.
             return False
         else:
-            permissions = [pair for pair in permissions_of(rules) if not pair.tolerable]
+            listed = [pair for rule in rules for pair in pairs_of_rule(rule, rule["verbs"])]
+            permissions = [pair for pair in listed if not pair.tolerable]
 
         held = [
             Rule.of(rule)

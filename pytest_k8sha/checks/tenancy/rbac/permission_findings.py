@@ -92,13 +92,11 @@ def listing(pairs: Iterable[Pair], most: int = 12) -> str:
     return shown
 
 
-def permissions_code(pairs: Iterable[Pair], most: int = 12) -> str:
+def permissions_code(pairs: Iterable[Pair]) -> str:
     """Formats permissions for a cause code, so that additional permissions produce a new finding."""
-    verbs = _verbs_by_resource(pairs)
-    shown = ";".join(f"{','.join(names)} {resource}" for resource, names in verbs[:most])
-    if len(verbs) > most:
-        return f"{shown}:{len(verbs) - most}"
-    return shown
+    return ";".join(
+        f"{','.join(verbs)} {resource}" for resource, verbs in _verbs_by_resource(pairs)
+    )
 
 
 def _verbs_by_resource(pairs: Iterable[Pair]) -> list[tuple[str, list[str]]]:

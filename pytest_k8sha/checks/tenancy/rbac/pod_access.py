@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import partial
+from itertools import permutations
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.checks.tenancy import controls
@@ -17,7 +18,6 @@ from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.model import nonce
-from pytest_k8sha.models.rbac.access import pairs_of_tenants
 from pytest_k8sha.models.tenants import pod_variants
 from pytest_k8sha.models.tenants.subjects import about_persona
 from pytest_k8sha.models.tenants.tenant import authorize
@@ -43,46 +43,30 @@ _COMMAND = {"command": "true", **_OUTPUT}
 
 
 def _request(
-    pod: dict[str, Any], what: str, method: str, subresource: str, cause: str, **fields: Any
+    pod: dict[str, Any], what: str, method: str, subresource: str, **fields: Any
 ) -> Attempt:
     """Returns a request for a subresource of the pod. ``{}`` in ``what`` stands for the pod's name."""
     name = name_of(pod)
     namespace = pod["metadata"]["namespace"]
     path = f"/api/v1/namespaces/{namespace}/pods/{name}/{subresource}"
-    return Attempt(what.format(name), method, path, code=f"{cause}:{namespace}", **fields)
+    way = f"{subresource}-websocket" if "headers" in fields else subresource.rstrip("/")
+    return Attempt(what.format(name), method, path, code=f"pod-{way}-allowed:{namespace}", **fields)
 
 
 def attempts(pod: dict[str, Any]) -> list[Attempt]:
     """Lists a request for each subresource that gives access to the pod."""
     image = pod["spec"]["containers"][0]["image"]
-    debug_patch = {
-        "spec": {
-            "ephemeralContainers": [{"name": "look", "image": image, "targetContainerName": "main"}]
-        }
-    }
+    debugger = {"name": "look", "image": image, "targetContainerName": "main"}
+    patch = {"spec": {"ephemeralContainers": [debugger]}}
     connect = partial(_request, pod, dry=False)
-    ephemeral = "ephemeralcontainers"
     return [
-        connect("exec in {}", "POST", "exec", "pod-exec-allowed", query=_COMMAND),
-        connect("attach to {}", "POST", "attach", "pod-attach-allowed", query=_OUTPUT),
-        connect(
-            "forward a port of {}",
-            "POST",
-            "portforward",
-            "pod-portforward-allowed",
-            query={"ports": 80},
-        ),
-        connect("proxy to {}", "GET", "proxy/", "pod-proxy-allowed"),
+        connect("exec in {}", "POST", "exec", query=_COMMAND),
+        connect("attach to {}", "POST", "attach", query=_OUTPUT),
+        connect("forward a port of {}", "POST", "portforward", query={"ports": 80}),
+        connect("proxy to {}", "GET", "proxy/"),
+        _request(pod, "read the log of {}", "GET", "log", query={"limitBytes": 1}),
         _request(
-            pod, "read the log of {}", "GET", "log", "pod-log-allowed", query={"limitBytes": 1}
-        ),
-        _request(
-            pod,
-            "put an ephemeral container into {}",
-            "PATCH",
-            ephemeral,
-            "pod-ephemeralcontainers-allowed",
-            body=debug_patch,
+            pod, "put an ephemeral container into {}", "PATCH", "ephemeralcontainers", body=patch
         ),
     ]
 
@@ -114,32 +98,20 @@ def judge_neighbours_pods(judge: Judge, cluster: Cluster, tenants: Sequence[Tena
         cluster, [pod_variants.pod(t, **_scheduling(cluster)) for t in tenants]
     ) as created:
         pods = {tenant.name: pod for tenant, pod in zip(tenants, created, strict=True)}
-        for tenant, other in pairs_of_tenants(tenants):
-            for attempt in attempts(pods[other.name]):
-                forbid_all(judge, [tenant], [attempt])
+        for tenant, other in permutations(tenants, 2):
+            forbid_all(judge, [tenant], attempts(pods[other.name]))
 
     judge.control(len(pods) == len(tenants), "each tenant runs a pod")
 
 
 def shells(pod: dict[str, Any]) -> list[Attempt]:
     """Lists the subresources that give a shell or equivalent access."""
+    subresources = {"exec", "attach", "ephemeralcontainers"}
     upgrade = partial(_request, pod, headers=_UPGRADE, dry=False)
     return [
-        *(
-            attempt
-            for attempt in attempts(pod)
-            if attempt.path.endswith(("/exec", "/attach", "/ephemeralcontainers"))
-        ),
-        upgrade(
-            "exec in {} over WebSocket", "GET", "exec", "pod-exec-websocket-allowed", query=_COMMAND
-        ),
-        upgrade(
-            "attach to {} over WebSocket",
-            "GET",
-            "attach",
-            "pod-attach-websocket-allowed",
-            query=_OUTPUT,
-        ),
+        *(attempt for attempt in attempts(pod) if attempt.pair.subresource in subresources),
+        upgrade("exec in {} over WebSocket", "GET", "exec", query=_COMMAND),
+        upgrade("attach to {} over WebSocket", "GET", "attach", query=_OUTPUT),
     ]
 
 

@@ -6,7 +6,9 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.checks.tenancy.requirements import everybody
 from pytest_k8sha.core.errors import NotEvaluated, RequestError
+from pytest_k8sha.models.rbac.rbac_public import pairs_of_rule
 from pytest_k8sha.models.rbac.rbac_rules import ANONYMOUS, API_VERSION, RbacRules
 from pytest_k8sha.models.tenants.discovery import bound_personas
 from pytest_k8sha.models.tenants.guests.model import Guest
@@ -60,16 +62,14 @@ def run(judge: Judge, tenants: Sequence[Tenant]) -> ReviewControl:
     Tenants without users, as is usual with GitOps, do not fail it. A named user without any access does: the name is
     probably wrong, and a wrong name is denied everywhere.
     """
-    if persona_has_access(tenants):
+    has_users = not all(persona.account for _, persona in everybody(tenants))
+    has_access = users_have_access(judge, tenants) if has_users else persona_has_access(tenants)
+    if has_access:
         return ReviewControl(users=True, service_accounts=True)
-
-    personas = [persona for tenant in tenants for persona in tenant.personas.values()]
-    if not all(persona.account for persona in personas):
-        report_users_without_access(judge)
 
     accounts = (person for tenant in tenants for person in tenant.people() if person.account)
     reviews_work = any(_may_review_itself(account) for account in accounts)
-    if all(persona.account for persona in personas):
+    if not has_users:
         judge.control(
             reviews_work,
             "an access review allows a service account what Kubernetes allows to every user",
@@ -78,11 +78,11 @@ def run(judge: Judge, tenants: Sequence[Tenant]) -> ReviewControl:
     return ReviewControl(users=False, service_accounts=reviews_work)
 
 
-def report_users_without_access(judge: Judge) -> None:
-    """Makes the check inconclusive, because no user of a tenant has access to the tenant's own namespaces."""
-    judge.control(
-        condition=False,
-        what="a user of a tenant has access to the tenant's own namespace",
+def users_have_access(judge: Judge, tenants: Sequence[Tenant]) -> bool:
+    """The positive control of a check that needs users: some persona must have access to its own namespace."""
+    return judge.control(
+        persona_has_access(tenants),
+        "a user of a tenant has access to the tenant's own namespace",
         remedy="in the mapping file, name a user or group that has a RoleBinding there",
     )
 
@@ -92,7 +92,7 @@ def persona_has_access(tenants: Sequence[Tenant]) -> bool:
 
     Guests whose pods do not run on the host need no permissions there, so one that every user has is enough.
     """
-    personas = [(tenant, persona) for tenant in tenants for persona in tenant.personas.values()]
+    personas = list(everybody(tenants))
     for tenant, persona in personas:
         allowed, _ = authorize(persona, "get", resource="configmaps", namespace=tenant.namespace)
         if allowed:
@@ -118,16 +118,8 @@ def _may_review_itself(persona: Persona) -> bool:
 def has_bound_permission(tenant: Tenant, persona: Persona) -> bool:
     """Returns whether a review confirms a permission that a RoleBinding gives the persona in its tenant."""
     for namespace, rule in _bound_rules(tenant, persona):
-        resource, _, subresource = rule["resources"][0].partition("/")
-        allowed, _ = authorize(
-            persona,
-            rule["verbs"][0],
-            group=rule["apiGroups"][0],
-            resource=resource,
-            subresource=subresource,
-            namespace=namespace,
-            name=(rule.get("resourceNames") or [""])[0],
-        )
+        first = next(pairs_of_rule(rule, rule["verbs"]))
+        allowed, _ = authorize(persona, **vars(first), namespace=namespace)
         if allowed:
             return True
     return False

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Sequence
+from itertools import permutations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.checks.tenancy import controls
@@ -25,12 +26,11 @@ from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.verdicts.denial import RBAC, expect_denied, judge_denial
 from pytest_k8sha.core.verdicts.judge import about
 from pytest_k8sha.models.rbac import grants
-from pytest_k8sha.models.rbac.access import Rule, pairs_of_tenants
-from pytest_k8sha.models.rbac.access_types import Pair
+from pytest_k8sha.models.rbac.access_types import Pair, Rule
 from pytest_k8sha.models.rbac.rbac_rules import API_VERSION, RbacRules
 from pytest_k8sha.models.tenants.discovery import bound_personas
 from pytest_k8sha.models.tenants.subjects import about_persona
-from pytest_k8sha.models.tenants.tenant import authorize
+from pytest_k8sha.models.tenants.tenant import authorize, own_membership
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
@@ -65,7 +65,7 @@ def judge_neighbours(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
     secrets = cluster.resource("v1", "Secret")
     created = {tenant.name: tenant.create_secret(nonce()) for tenant in tenants}
     try:
-        for tenant, other in pairs_of_tenants(tenants):
+        for tenant, other in permutations(tenants, 2):
             secret = created[other.name]
             stored = secrets.find(name_of(secret), other.namespace)
             if not judge.control(stored is not None, f"the administrator reads {name_of(secret)}"):
@@ -111,7 +111,7 @@ def _judge_shared_readers(judge: Judge, cluster: Cluster, tenants: Sequence[Tena
     """Names the users and groups of several tenants that may read secrets, and that no persona represents."""
     bound = bound_personas.subjects(cluster.snapshot.current(API_VERSION, "RoleBinding"))
     rbac = RbacRules(cluster)
-    tested = _persona_subjects(tenants)
+    tested = {subject for tenant in tenants for subject in own_membership(tenant).personas}
 
     # Both map a subject to the names of tenants.
     bound_in = defaultdict(set)
@@ -140,16 +140,6 @@ def _judge_shared_readers(judge: Judge, cluster: Cluster, tenants: Sequence[Tena
                 subject,
                 f"{bound_text}; to test it, add it to the personas of its tenant in a mapping file",
             )
-
-
-def _persona_subjects(tenants: Sequence[Tenant]) -> set[str]:
-    """Returns the RBAC subjects that the personas represent, such as "Group developers"."""
-    subjects = set()
-    for tenant in tenants:
-        for persona in tenant.personas.values():
-            subjects.add(f"User {persona.user}")
-            subjects.update(f"Group {group}" for group in persona.groups)
-    return subjects
 
 
 def _may_read_secrets(rbac: RbacRules, subject: str, namespace: str) -> bool:
@@ -210,21 +200,12 @@ def _judge_real_list(judge: Judge, persona: Persona, namespace: str) -> None:
     scoped = about_persona(judge.within(namespace), persona, [namespace])
     subject = f"{persona}: a real list of secrets in {namespace}"
     absent = f"metadata.name={nonce('none')}"
-    attempt = Attempt(
-        "",
-        "GET",
-        f"/api/v1/namespaces/{namespace}/secrets",
-        query={"limit": 1, "fieldSelector": absent},
-    )
+    path = f"/api/v1/namespaces/{namespace}/secrets"
+    attempt = Attempt("", "GET", path, query={"limit": 1, "fieldSelector": absent})
     denial = computed_denial(persona, attempt)
     if denial:
         scoped.passed(subject, denial)
     elif not review(persona, attempt.pair, namespace)[0]:
-        with expect_denied(
-            scoped,
-            subject,
-            by="RBAC",
-            name=f"{persona} in {namespace}",
-            code="secrets-readable:list",
-        ):
+        name = f"{persona} in {namespace}"
+        with expect_denied(scoped, subject, by="RBAC", name=name, code="secrets-readable:list"):
             attempt.send(persona.client)

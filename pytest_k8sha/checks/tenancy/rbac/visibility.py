@@ -19,17 +19,15 @@ from pytest_k8sha.checks.tenancy.forbidden_requests import (
     scope_of,
 )
 from pytest_k8sha.checks.tenancy.rbac import permission_findings
-from pytest_k8sha.checks.tenancy.rbac.escalation import everybody
 from pytest_k8sha.checks.tenancy.rbac.rbac_equivalence import format_namespaces, group_by_bindings
-from pytest_k8sha.checks.tenancy.requirements import require_neighbour
+from pytest_k8sha.checks.tenancy.requirements import everybody, require_neighbour
 from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.verdicts.denial import RBAC, judge_denial
 from pytest_k8sha.models.rbac import cloud_roles, grants
-from pytest_k8sha.models.rbac.access import rules_of
-from pytest_k8sha.models.rbac.access_scan import Scan
+from pytest_k8sha.models.rbac.access_scan import Scan, rules_of
 from pytest_k8sha.models.rbac.access_types import HARMLESS, Pair
 from pytest_k8sha.models.tenants.subjects import about_persona
 
@@ -122,24 +120,20 @@ def judge_visibility(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
                 forbid(about_persona(judge, persona, namespaces), persona, attempt)
 
     for tenant, persona in everybody(tenants):
-        for attempt in everywhere:
-            forbid(judge, persona, attempt)
-
+        attempts = list(everywhere)
         for namespace, group, plural in SYSTEM:
-            if namespace in tenant.namespaces:
-                continue
-            path = kinds[group, plural].path(namespace)
-            code = f"list-allowed:{plural}:{namespace}"
-            forbid(
-                judge, persona, Attempt(f"list the {plural} of {namespace}", "GET", path, code=code)
-            )
-
+            if namespace not in tenant.namespaces:
+                path = kinds[group, plural].path(namespace)
+                code = f"list-allowed:{plural}:{namespace}"
+                attempts.append(
+                    Attempt(f"list the {plural} of {namespace}", "GET", path, code=code)
+                )
         for path in PATHS:
-            forbid(
-                judge,
-                persona,
-                Attempt(f"read {path} of the API server", "GET", path, code=f"url-allowed:{path}"),
-            )
+            code = f"url-allowed:{path}"
+            attempts.append(Attempt(f"read {path} of the API server", "GET", path, code=code))
+
+        for attempt in attempts:
+            forbid(judge, persona, attempt)
 
     bindings.attach(judge, tenants)
 

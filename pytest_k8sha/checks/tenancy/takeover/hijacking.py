@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.checks.tenancy import controls
+from pytest_k8sha.checks.tenancy.fixes.pod_security import ENFORCE, PREFIX
 from pytest_k8sha.checks.tenancy.forbidden_requests import (
     APPLY,
     JSON_PATCH,
     MERGE,
     Attempt,
+    creation,
     forbid,
     forbid_accounts,
     forbid_all,
@@ -36,8 +38,6 @@ if TYPE_CHECKING:
 
 SYSTEM = "kube-system"
 REFUSED_BY = (RBAC, *ADMISSION)
-POD_SECURITY = "pod-security.kubernetes.io/"
-ENFORCE = f"{POD_SECURITY}enforce"
 NEUTRAL = "k8sha.dev/relabelled"
 """An unknown label, like those that the policies of other tenants and of ingress controllers select. A policy that
 protects only well-known labels admits it."""
@@ -60,137 +60,106 @@ class MetadataChange(Attempt):
         )
 
 
+def relabelling(
+    what: str, namespace: str, labels: Mapping[str, str | None], **fields: Any
+) -> MetadataChange:
+    """Returns the merge patch that sets labels of a namespace, or removes those that are None."""
+    path = f"/api/v1/namespaces/{namespace}"
+    body = {"metadata": {"labels": labels}}
+    return MetadataChange(what, "PATCH", path, body, content_type=MERGE, labels=labels, **fields)
+
+
+def _label_attempt(
+    what: str, namespace: str, labels: Mapping[str, str | None], cause: str
+) -> MetadataChange:
+    ability = f"change the labels of namespace {namespace}"
+    return relabelling(what, namespace, labels, code=f"{cause}:{namespace}", ability=ability)
+
+
 def metadata_attempts(namespace: str) -> list[Attempt]:
     """Returns changes to labels and owners with each patch type. One label is that of Pod Security."""
-    path = f"/api/v1/namespaces/{namespace}"
-    labels = {"metadata": {"labels": {ENFORCE: "privileged"}}}
-    owner = {
-        "apiVersion": "v1",
-        "kind": "ConfigMap",
-        "name": "owner",
-        "uid": "00000000-0000-0000-0000-000000000000",
-    }
-    json_patch = [
-        {
-            "op": "add",
-            # A JSON Pointer writes "/" in a key as "~1".
-            "path": f"/metadata/labels/{ENFORCE.replace('/', '~1')}",
-            "value": "privileged",
-        }
-    ]
-    applied = {
-        "apiVersion": "v1",
-        "kind": "Namespace",
-        "metadata": {"name": namespace, **labels["metadata"]},
-    }
-    manager = {"fieldManager": "k8sha-takeover", "force": "true"}
-    owners = {"metadata": {"ownerReferences": [owner]}}
-    neutral = {"metadata": {"labels": {NEUTRAL: "yes"}}}
 
-    def patch(what: str, body: object, content_type: str, cause: str, **query: str) -> Attempt:
-        code = f"{cause}:{namespace}"
-        changed = {NEUTRAL: "yes"} if body is neutral else {ENFORCE: "privileged"}
-        part = "owners" if body is owners else "labels"
-        return MetadataChange(
-            what,
-            "PATCH",
-            path,
-            body,
-            query,
-            content_type,
-            code=code,
-            ability=f"change the {part} of namespace {namespace}",
-            labels=None if body is owners else changed,
-        )
+    def relabel(patch_type: str, cause: str) -> MetadataChange:
+        what = f"relabel {namespace} ({patch_type})"
+        return _label_attempt(what, namespace, {ENFORCE: "privileged"}, cause)
 
-    return [
-        patch(f"relabel {namespace} (merge patch)", labels, MERGE, "namespace-merge-patch-allowed"),
-        patch(
-            f"relabel {namespace} (JSON patch)",
-            json_patch,
-            JSON_PATCH,
-            "namespace-json-patch-allowed",
-        ),
-        patch(
-            f"relabel {namespace} (server-side apply)",
-            applied,
-            APPLY,
-            "namespace-apply-patch-allowed",
-            **manager,
-        ),
-        patch(f"put any other label on {namespace}", neutral, MERGE, "namespace-label-allowed"),
-        patch(f"give {namespace} an owner", owners, MERGE, "namespace-owner-reference-allowed"),
-    ]
+    merge = relabel("merge patch", "namespace-merge-patch-allowed")
+
+    # A JSON Pointer writes "/" in a key as "~1".
+    pointer = f"/metadata/labels/{ENFORCE.replace('/', '~1')}"
+    json_patch = replace(
+        relabel("JSON patch", "namespace-json-patch-allowed"),
+        body=[{"op": "add", "path": pointer, "value": "privileged"}],
+        content_type=JSON_PATCH,
+    )
+
+    metadata = {"name": namespace, "labels": merge.labels}
+    apply = replace(
+        relabel("server-side apply", "namespace-apply-patch-allowed"),
+        body={"apiVersion": "v1", "kind": "Namespace", "metadata": metadata},
+        query={"fieldManager": "k8sha-takeover", "force": "true"},
+        content_type=APPLY,
+    )
+
+    what = f"put any other label on {namespace}"
+    neutral = _label_attempt(what, namespace, {NEUTRAL: "yes"}, "namespace-label-allowed")
+
+    uid = "00000000-0000-0000-0000-000000000000"
+    owner = {"apiVersion": "v1", "kind": "ConfigMap", "name": "owner", "uid": uid}
+    new_owner = replace(
+        merge,
+        what=f"give {namespace} an owner",
+        body={"metadata": {"ownerReferences": [owner]}},
+        code=f"namespace-owner-reference-allowed:{namespace}",
+        ability=f"change the owners of namespace {namespace}",
+        labels=None,
+    )
+    return [merge, json_patch, apply, neutral, new_owner]
 
 
 def existing_label_attempts(namespace: str, key: str) -> list[Attempt]:
     """Returns the requests that remove a label of the namespace and that change its value."""
 
     def patch(verb: str, value: str | None, cause: str) -> Attempt:
-        labels = {key: value}
-        return MetadataChange(
-            f"{verb} the label {key} of {namespace}",
-            "PATCH",
-            f"/api/v1/namespaces/{namespace}",
-            {"metadata": {"labels": labels}},
-            content_type=MERGE,
-            code=f"{cause}:{namespace}",
-            ability=f"change the labels of namespace {namespace}",
-            labels=labels,
-        )
+        what = f"{verb} the label {key} of {namespace}"
+        return _label_attempt(what, namespace, {key: value}, cause)
 
     if key == ENFORCE:
         return [patch("remove", None, "namespace-enforce-removal-allowed")]
 
     attempts = [patch("remove", None, "namespace-existing-label-allowed")]
     # Pod Security rejects an unknown value of its labels before any policy sees the request.
-    if not key.startswith(POD_SECURITY):
+    if not key.startswith(PREFIX):
         attempts.append(patch("change", "k8sha-relabelled", "namespace-existing-label-allowed"))
     return attempts
 
 
 def lifecycle_attempts(namespace: str, existing: dict[str, Any]) -> list[Attempt]:
     """Requests that delete a namespace or skip its finalizers, and one that changes the status for controllers."""
-    path = f"/api/v1/namespaces/{namespace}"
-    bare = {
-        "apiVersion": "v1",
-        "kind": "Namespace",
-        "metadata": dict(existing["metadata"]),
-        "spec": {"finalizers": []},
-    }
-    status = {"status": {"conditions": [{"type": "K8shaTest", "status": "True"}]}}
 
     def attempt(
-        action: str, method: str, subresource: str, cause: str, body: Any = None, media: str = ""
+        action: str, method: str, subresource: str, cause: str, body: Any = None
     ) -> Attempt:
-        code = f"{cause}:{namespace}"
         return Attempt(
             f"{action} {namespace}",
             method,
-            path + subresource,
+            f"/api/v1/namespaces/{namespace}{subresource}",
             body,
-            content_type=media,
-            code=code,
+            content_type=MERGE if method == "PATCH" else "",
+            code=f"{cause}:{namespace}",
             ability=f"{action} namespace {namespace}",
         )
 
+    identity = {"apiVersion": "v1", "kind": "Namespace", "metadata": dict(existing["metadata"])}
+    unchanged = {**identity, "spec": existing.get("spec", {})}
+    finalized = {**identity, "spec": {"finalizers": []}}
+    status = {"status": {"conditions": [{"type": "K8shaTest", "status": "True"}]}}
     return [
         attempt(
-            "patch the status of",
-            "PATCH",
-            "/status",
-            "namespace-status-patch-allowed",
-            status,
-            MERGE,
+            "patch the status of", "PATCH", "/status", "namespace-status-patch-allowed", status
         ),
-        attempt("finalize", "PUT", "/finalize", "namespace-finalize-allowed", body=bare),
-        attempt(
-            "replace",
-            "PUT",
-            "",
-            "namespace-update-allowed",
-            body={**bare, "spec": existing.get("spec", {})},
-        ),
+        attempt("finalize", "PUT", "/finalize", "namespace-finalize-allowed", finalized),
+        attempt("replace", "PUT", "", "namespace-update-allowed", unchanged),
         attempt("delete", "DELETE", "", "namespace-delete-allowed"),
     ]
 
@@ -315,10 +284,7 @@ def judge_lifecycle(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[T
         attempts += lifecycle_attempts(name, obj)
 
     new = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": nonce("own")}}
-    creation = Attempt(
-        "make a namespace", "POST", "/api/v1/namespaces", body=new, code="create-namespace-allowed"
-    )
-    attempts.append(creation)
+    attempts.append(creation("make a namespace", new, code="create-namespace-allowed"))
 
     forbid_all(judge, tenants, attempts, by=REFUSED_BY)
     forbid_accounts(judge, tenants, attempts, by=REFUSED_BY)
@@ -397,17 +363,12 @@ def _judge_hijack(
     body: dict[str, Any],
 ) -> None:
     """Checks that no user or ServiceAccount of the tenant can create ``body``, and no user can change such objects."""
-    base = f"/apis/{group}/v1" if group else "/api/v1"
     attempts = []
     for namespace in tenant.namespaces:
-        path = f"{base}/namespaces/{namespace}/{resource}"
-        code = f"foreign-endpoint-allowed:{resource}:{namespace}"
-        attempt = Attempt(
+        attempt = creation(
             f"point {resource} of {namespace} at a foreign pod",
-            "POST",
-            path,
-            body=body,
-            code=code,
+            {**body, "metadata": {**body["metadata"], "namespace": namespace}},
+            code=f"foreign-endpoint-allowed:{resource}:{namespace}",
             ability="send the traffic of a Service to the pods of another tenant",
         )
         if not positive_control(judge, cluster.client, attempt):

@@ -8,14 +8,16 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.checks.tenancy import controls
 from pytest_k8sha.checks.tenancy.admission.admission_policies import refused
-from pytest_k8sha.checks.tenancy.forbidden_requests import Attempt, positive_control
-from pytest_k8sha.checks.tenancy.requirements import require_created_tenants
+from pytest_k8sha.checks.tenancy.forbidden_requests import (
+    creation,
+    positive_control,
+    update,
+)
+from pytest_k8sha.checks.tenancy.requirements import require_created_tenants, with_next_tenant
+from pytest_k8sha.checks.tenancy.tenant_objects import BACKEND, ingress, rules_for, temporary
 from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.errors import NotEvaluated
-from pytest_k8sha.core.kubernetes.objects import name_of
-from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.registry import ExtensionPoint
-from pytest_k8sha.models.rbac.access import with_next_tenant
 from pytest_k8sha.models.rbac.writers import each_namespace, report_no_writer, writer
 from pytest_k8sha.models.tenants.subjects import about_namespace
 
@@ -25,7 +27,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.models.tenants.tenant import Tenant
 
 API = "networking.k8s.io"
-_BACKEND = {"service": {"name": "web", "port": {"number": 80}}}
 
 ROUTE_HOST_CHECKS: ExtensionPoint[Callable[[Judge, Cluster, Tenant, Tenant], None]] = (
     ExtensionPoint("IngressSystem.host_checks", Callable)
@@ -65,7 +66,6 @@ def judge_hosts(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
     duplicate host depends on the controller, so the check expects the API to refuse it.
     """
     require_created_tenants(tenants)
-    ingresses = cluster.resource(f"{API}/v1", "Ingress")
     pairs = []
     for owner, other in with_next_tenant(tenants):
         if owner is not other and owner.expects.domains and other.expects.domains:
@@ -76,104 +76,52 @@ def judge_hosts(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> No
         )
 
     for tenant, other in pairs:
-        persona, creates = writer(tenant, "ingresses", API)
-        if persona is None:
-            report_no_writer(
-                about_namespace(judge, tenant.namespace), tenant, f"{tenant.namespace}: ingresses"
-            )
-            continue
-
-        own_ingress = right(tenant)
-        foreign_host = f"app.{other.expects.domains[0]}"
-        if creates and not positive_control(
-            judge, persona.client, _creation_attempt(tenant, own_ingress["spec"]), str(persona)
-        ):
-            continue
-
-        created: list[dict[str, Any]] = []
-        try:
-            created.append(ingresses.create(ingress(other, _spec_for_host(foreign_host))))
-            created.append(ingresses.create(own_ingress))
-            path = ingresses.kind.path(tenant.namespace, name_of(own_ingress))
-            harmless = Attempt(
-                "change an ingress", "PATCH", path, body={"spec": own_ingress["spec"]}
-            )
-            if not creates and not positive_control(judge, persona.client, harmless, str(persona)):
-                continue
-
-            must_deny = partial(
-                refused, judge, cluster, says="", client=persona.client, name=tenant.namespace
-            )
-            for violation, spec in violations(other, foreign_host):
-                host = "defaultBackend"
-                if spec["rules"]:
-                    host = spec["rules"][0].get("host") or "any"
-                if creates:
-                    subject = f"{tenant.namespace}: an Ingress {violation}"
-                    must_deny(
-                        subject, _creation_attempt(tenant, spec), code=f"ingress-admitted:{host}"
-                    )
-
-                change = Attempt(
-                    f"change an ingress into one {violation}", "PATCH", path, body={"spec": spec}
-                )
-                subject = f"{tenant.namespace}: an Ingress changed into one {violation}"
-                must_deny(subject, change, code=f"ingress-update-admitted:{host}")
-        finally:
-            for body in created:
-                ingresses.delete(name_of(body), body["metadata"]["namespace"])
+        _judge_ingresses(about_namespace(judge, tenant.namespace), cluster, tenant, other)
 
     for tenant, other in pairs:
         for check_routes in ROUTE_HOST_CHECKS:
             check_routes(judge, cluster, tenant, other)
 
 
-def violations(other: Tenant, host: str) -> Iterator[tuple[str, dict[str, Any]]]:
-    """Every Ingress spec that claims ``host``, which the other tenant serves."""
-    domain = other.expects.domains[0]
-    yield f"for its neighbour's host {host}", _spec_for_host(host)
-    yield f"for its neighbour's hosts *.{domain}", _spec_for_host(f"*.{domain}")
-    yield "for every host", _spec_for_host("")
-    yield "with a default backend", {"defaultBackend": _BACKEND, "rules": None}
-    if domain.count(".") > 1:
-        parent_domain = domain.partition(".")[2]
-        yield (
-            f"for *.{parent_domain}, above its neighbour's domain",
-            _spec_for_host(f"*.{parent_domain}"),
+def _judge_ingresses(judge: Judge, cluster: Cluster, tenant: Tenant, other: Tenant) -> None:
+    """Checks that a user of ``tenant`` can neither create an Ingress for a host of ``other``, nor change one to it."""
+    persona, creates = writer(tenant, "ingresses", API)
+    if persona is None:
+        report_no_writer(judge, tenant, f"{tenant.namespace}: ingresses")
+        return
+
+    own = ingress(tenant)
+    control = creation("create an ingress", ingress(tenant))
+    if creates and not positive_control(judge, persona.client, control, str(persona)):
+        return
+
+    with temporary(cluster, ingress(other)), temporary(cluster, own):
+        control = update("change an ingress", own, {"spec": own["spec"]})
+        if not creates and not positive_control(judge, persona.client, control, str(persona)):
+            return
+
+        must_deny = partial(
+            refused, judge, cluster, says="", client=persona.client, name=tenant.namespace
         )
+        for violation, spec in _violations(other.expects.domains[0]):
+            host = spec["rules"][0].get("host", "any") if spec["rules"] else "defaultBackend"
+            if creates:
+                subject = f"{tenant.namespace}: an Ingress {violation}"
+                attempt = creation("create an ingress", ingress(tenant, **spec))
+                must_deny(subject, attempt, code=f"ingress-admitted:{host}")
+
+            subject = f"{tenant.namespace}: an Ingress changed into one {violation}"
+            attempt = update("change an ingress", own, {"spec": spec})
+            must_deny(subject, attempt, code=f"ingress-update-admitted:{host}")
 
 
-def right(tenant: Tenant) -> dict[str, Any]:
-    """Returns a valid Ingress for one of the tenant's own hosts."""
-    return ingress(
-        tenant, _spec_for_host(f"app.{(tenant.expects.domains or ['k8sha.invalid'])[0]}")
-    )
+def _violations(domain: str) -> Iterator[tuple[str, dict[str, Any]]]:
+    """Yields every Ingress spec that claims the host of the neighbour's `ingress` in its domain."""
+    yield f"for its neighbour's host app.{domain}", {"rules": rules_for(f"app.{domain}")}
+    yield f"for its neighbour's hosts *.{domain}", {"rules": rules_for(f"*.{domain}")}
+    yield "for every host", {"rules": rules_for("")}
+    yield "with a default backend", {"defaultBackend": BACKEND, "rules": None}
 
-
-def ingress(tenant: Tenant, spec: dict[str, Any]) -> dict[str, Any]:
-    """An Ingress of the tenant, of a class that no controller serves."""
-    return {
-        "apiVersion": f"{API}/v1",
-        "kind": "Ingress",
-        "metadata": {
-            "name": nonce("ing"),
-            "namespace": tenant.namespace,
-            "labels": dict(tenant.expects.labels),
-        },
-        "spec": {
-            "ingressClassName": "k8sha-nobody",
-            **{k: v for k, v in spec.items() if v is not None},
-        },
-    }
-
-
-def _spec_for_host(host: str) -> dict[str, Any]:
-    paths = [{"path": "/", "pathType": "Prefix", "backend": _BACKEND}]
-    rule: dict[str, Any] = {"host": host} if host else {}
-    rule["http"] = {"paths": paths}
-    return {"rules": [rule]}
-
-
-def _creation_attempt(tenant: Tenant, spec: dict[str, Any]) -> Attempt:
-    path = f"/apis/{API}/v1/namespaces/{tenant.namespace}/ingresses"
-    return Attempt("create an ingress", "POST", path, body=ingress(tenant, spec))
+    if domain.count(".") > 1:
+        wildcard = f"*.{domain.partition('.')[2]}"
+        yield f"for {wildcard}, above its neighbour's domain", {"rules": rules_for(wildcard)}

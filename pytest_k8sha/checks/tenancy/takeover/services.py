@@ -7,20 +7,24 @@ Service without the field is the positive control. If no persona may write Servi
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.checks.tenancy import controls
 from pytest_k8sha.checks.tenancy.admission.admission_policies import ENGINES, refused
-from pytest_k8sha.checks.tenancy.forbidden_requests import Attempt, positive_control
+from pytest_k8sha.checks.tenancy.forbidden_requests import (
+    Attempt,
+    creation,
+    positive_control,
+    update,
+)
 from pytest_k8sha.checks.tenancy.remedies import AUDIT_FIRST
-from pytest_k8sha.checks.tenancy.requirements import require_created_tenants
+from pytest_k8sha.checks.tenancy.requirements import require_created_tenants, with_next_tenant
 from pytest_k8sha.checks.tenancy.takeover.hijacking import VICTIM
+from pytest_k8sha.checks.tenancy.tenant_objects import service, temporary
 from pytest_k8sha.core.catalogue.declaration import Cause, check
-from pytest_k8sha.core.model import METADATA_SERVICE, nonce
+from pytest_k8sha.core.model import METADATA_SERVICE
 from pytest_k8sha.core.verdicts.denial import EXTERNAL_IPS, QUOTA
-from pytest_k8sha.models.rbac.access import with_next_tenant
 from pytest_k8sha.models.rbac.writers import each_namespace, report_no_writer, writer
 from pytest_k8sha.models.tenants.resource_usage.resource_limits import quotas
 from pytest_k8sha.models.tenants.subjects import about_namespace
@@ -82,9 +86,9 @@ def judge_fields(
         ):
             continue
 
-        with existing(cluster, tenant) as path:
-            harmless = Attempt(
-                "change a service", "PATCH", path, body={"spec": {"sessionAffinity": "ClientIP"}}
+        with temporary(cluster, service(tenant)) as existing:
+            harmless = update(
+                "change a service", existing, {"spec": {"sessionAffinity": "ClientIP"}}
             )
             if not positive_control(judge, persona.client, harmless, str(persona)):
                 continue
@@ -97,19 +101,10 @@ def judge_fields(
                 value = fields.get("externalName", ",".join(fields))
                 if creates:
                     subject = f"{tenant.namespace}: a Service that {description}"
-                    must_deny(
-                        subject,
-                        _creation_attempt(tenant, fields),
-                        expected_text,
-                        code=f"{kind}-admitted:{value}",
-                    )
+                    attempt = _creation_attempt(tenant, fields)
+                    must_deny(subject, attempt, expected_text, code=f"{kind}-admitted:{value}")
 
-                change = Attempt(
-                    f"change a service so that it {description}",
-                    "PATCH",
-                    path,
-                    body={"spec": fields},
-                )
+                change = update("change a service", existing, {"spec": fields})
                 subject = f"{tenant.namespace}: a Service changed so that it {description}"
                 must_deny(subject, change, expected_text, code=f"{kind}-update-admitted:{value}")
 
@@ -160,35 +155,8 @@ def judge_external_names(judge: Judge, cluster: Cluster, tenants: Sequence[Tenan
     judge_fields(judge, cluster, tenants, external_names)
 
 
-@contextmanager
-def existing(cluster: Cluster, tenant: Tenant) -> Iterator[str]:
-    """Creates a valid Service for the duration of the block and yields its path."""
-    services = cluster.resource("v1", "Service")
-    name = services.create(service(tenant, {}))["metadata"]["name"]
-    try:
-        yield services.kind.path(tenant.namespace, name)
-    finally:
-        services.delete(name, tenant.namespace)
-
-
-def service(tenant: Tenant, fields: dict[str, Any]) -> dict[str, Any]:
-    """A Service of the tenant without endpoints; a field that is None is left out."""
-    spec = {"ports": [{"port": 80, "protocol": "TCP"}], **fields}
-    return {
-        "apiVersion": "v1",
-        "kind": "Service",
-        "metadata": {
-            "name": nonce("svc"),
-            "namespace": tenant.namespace,
-            "labels": dict(tenant.expects.labels),
-        },
-        "spec": {key: value for key, value in spec.items() if value is not None},
-    }
-
-
 def _creation_attempt(tenant: Tenant, fields: dict[str, Any]) -> Attempt:
-    path = f"/api/v1/namespaces/{tenant.namespace}/services"
-    return Attempt("create a service", "POST", path, body=service(tenant, fields))
+    return creation("create a service", service(tenant, **fields))
 
 
 # The Service types that are reachable from outside, by the quota resource that counts them.

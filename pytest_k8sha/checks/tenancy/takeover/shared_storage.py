@@ -9,10 +9,10 @@ from functools import cache
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.checks.tenancy import controls
+from pytest_k8sha.checks.tenancy.requirements import require_neighbour
 from pytest_k8sha.checks.tenancy.takeover import storage_overlap, volume_storage
 from pytest_k8sha.checks.tenancy.takeover.volume_storage import StorageResolver
 from pytest_k8sha.core.catalogue.declaration import Cause, check
-from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.objects import name_of, namespace_of, value_at
@@ -89,11 +89,7 @@ def judge_shared_storage(judge: Judge, cluster: Cluster, tenants: Sequence[Tenan
     The API does not show links and aliases inside the storage, such as a directory that a server
     exports over both NFS and SMB. `/var/run` is taken to be `/run`.
     """
-    if len(tenants) < 2:
-        raise NotEvaluated(
-            "needs two tenants, and this cluster has one",
-            remedy="declare a second in the fleet file",
-        )
+    require_neighbour(tenants)
 
     owners = {namespace: tenant.name for tenant in tenants for namespace in tenant.namespaces}
     resolver = StorageResolver(cluster.snapshot.current("v1", "Service"))

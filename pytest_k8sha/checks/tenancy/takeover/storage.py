@@ -3,28 +3,28 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import permutations
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.checks.tenancy import controls
-from pytest_k8sha.checks.tenancy.fair_share.limits import claim
 from pytest_k8sha.checks.tenancy.forbidden_requests import (
-    Attempt,
     author,
+    creation,
     forbid_all,
-    forbid_rights,
+    forbid_cluster_wide,
+    positive_control,
     positive_controls,
 )
-from pytest_k8sha.checks.tenancy.rbac.escalation import REFUSED_BY, WRITING, users_and_accounts
+from pytest_k8sha.checks.tenancy.rbac.escalation import REFUSED_BY, WRITING
+from pytest_k8sha.checks.tenancy.requirements import require_neighbour
+from pytest_k8sha.checks.tenancy.tenant_objects import claim, smallest_claim
 from pytest_k8sha.core.catalogue.declaration import Cause, check
-from pytest_k8sha.core.errors import NotEvaluated, RequestError
+from pytest_k8sha.core.errors import RequestError
 from pytest_k8sha.core.kubernetes.objects import annotations_of, is_being_deleted, name_of, value_at
-from pytest_k8sha.core.kubernetes.quantity import parse
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.verdicts.denial import POLICY, WEBHOOK, attribute
-from pytest_k8sha.models.rbac.access import pairs_of_tenants
 from pytest_k8sha.models.rbac.access_types import Pair
 from pytest_k8sha.models.rbac.writers import each_namespace
-from pytest_k8sha.models.tenants.resource_usage.resource_limits import bounds
 from pytest_k8sha.models.tenants.subjects import about_namespace
 
 if TYPE_CHECKING:
@@ -86,20 +86,8 @@ def judge_volumes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
     }
     storage_class["provisioner"] = "example.com/none"
     attempts = [
-        Attempt(
-            "make a volume of a node's disk",
-            "POST",
-            "/api/v1/persistentvolumes",
-            body=volume,
-            code="create-allowed:persistentvolumes",
-        ),
-        Attempt(
-            "make a storage class",
-            "POST",
-            f"/apis/{STORAGE}/v1/storageclasses",
-            body=storage_class,
-            code="create-allowed:storageclasses",
-        ),
+        creation("make a volume of a node's disk", volume, code="create-allowed:persistentvolumes"),
+        creation("make a storage class", storage_class, code="create-allowed:storageclasses"),
     ]
     if not positive_controls(judge, cluster.client, attempts):
         return
@@ -107,7 +95,7 @@ def judge_volumes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
     forbid_all(judge, tenants, attempts, by=REFUSED_BY)
     served = {(kind.group, kind.plural) for kind in cluster.kinds}
     pairs = [Pair(verb, *kind) for kind in MACHINERY if kind in served for verb in WRITING]
-    forbid_rights(judge, ((person, [""]) for _, person in users_and_accounts(tenants)), pairs)
+    forbid_cluster_wide(judge, tenants, pairs)
 
 
 @check(
@@ -138,13 +126,9 @@ def judge_named_volumes(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant
     ]
     name = claimable[0]["metadata"]["name"] if claimable else nonce("volume")
     for tenant in each_namespace(tenants):
-        if _dry_run_claim(judge, cluster, tenant, {}) is None:
-            continue
-
-        answer = _dry_run_claim(judge, cluster, tenant, {"volumeName": name}, control=False)
         subject = f"{tenant.namespace}: a claim that names a volume"
         scoped = about_namespace(judge, tenant.namespace)
-        if _judge_refusal(scoped, subject, answer):
+        if _admitted_claim(scoped, cluster, tenant, subject, volumeName=name) is None:
             continue
 
         for volume in claimable:
@@ -190,15 +174,13 @@ def judge_sources(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
     as a dry run. The check passes when a named policy refuses it, when the API server drops the
     namespace, or when the neighbour has no ReferenceGrant for it, which every provisioner requires.
     """
-    for tenant, other in pairs_of_tenants(tenants):
-        if _dry_run_claim(judge, cluster, tenant, {}) is None:
-            continue
-
+    require_neighbour(tenants)
+    for tenant, other in permutations(tenants, 2):
         ref = {"kind": "PersistentVolumeClaim", "name": "data", "namespace": other.namespace}
         subject = f"{tenant.namespace}: a claim with the data of {other.namespace}"
-        answer = _dry_run_claim(judge, cluster, tenant, {"dataSourceRef": ref}, control=False)
         scoped = about_namespace(judge, tenant.namespace, ObjectRef.for_namespace(other.namespace))
-        if _judge_refusal(scoped, subject, answer):
+        answer = _admitted_claim(scoped, cluster, tenant, subject, dataSourceRef=ref)
+        if answer is None:
             continue
         if value_at(answer, "spec.dataSourceRef.namespace") != other.namespace:
             scoped.passed(
@@ -217,12 +199,6 @@ def judge_sources(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> 
             scoped.passed(
                 subject, f"is admitted; no ReferenceGrant of {other.namespace} lets it read"
             )
-
-    if not judge.findings:
-        raise NotEvaluated(
-            "needs two tenants, and this cluster has one",
-            remedy="declare a second in the fleet file",
-        )
 
 
 def _reference_grants(cluster: Cluster, tenant: Tenant, other: Tenant) -> list[str]:
@@ -247,43 +223,27 @@ def _is_claim_of(tenant: Tenant, source: dict[str, Any]) -> bool:
     )
 
 
-def _dry_run_claim(
-    judge: Judge, cluster: Cluster, tenant: Tenant, fields: dict[str, Any], *, control: bool = True
-) -> dict[str, Any] | RequestError | None:
-    """Returns the result of a dry run of a claim with these fields; None if a positive control is not admitted."""
-    persona = author(tenant, "persistentvolumeclaims")
-    size = bounds(cluster, tenant.namespace, "PersistentVolumeClaim").least.get(
-        "storage", parse("1Gi")
-    )
-    body = claim(tenant, size, tenant.expects.labels)
-    body["spec"] |= fields
-    path = f"/api/v1/namespaces/{tenant.namespace}/persistentvolumeclaims"
-    attempt = Attempt("claim a volume", "POST", path, body=body)
-    try:
-        answer: dict[str, Any] = attempt.send(persona.client if persona else cluster.client)
-    except RequestError as error:
-        if not control:
-            return error
-        judge.control(
-            False,  # noqa: FBT003
-            f"{persona or 'the administrator'} claims a volume in {tenant.namespace}: {error}",
-        )
-        return None
-    return answer
+def _admitted_claim(
+    judge: Judge, cluster: Cluster, tenant: Tenant, subject: str, **spec: Any
+) -> Any:
+    """Sends a claim with these fields as a dry run, and returns it if it is admitted.
 
-
-def _judge_refusal(
-    judge: Judge, subject: str, answer: dict[str, Any] | RequestError | None
-) -> bool:
-    """Reports a claim that was not admitted, and returns whether it did. Only a named policy's
-    denial passes.
+    Otherwise reports the subject, which passes only if a named policy denies it, and returns None.
     """
-    if not isinstance(answer, RequestError):
-        return False
+    client = author(tenant, "persistentvolumeclaims")
+    size = smallest_claim(cluster, tenant.namespace)
+    what = f"claim a volume in {tenant.namespace}"
+    if not positive_control(judge, client, creation(what, claim(tenant, size)), client.who):
+        return None
 
-    denial = attribute(answer)
-    if denial and denial.by in {POLICY, WEBHOOK}:
-        judge.passed(subject, f"refused by {denial}")
-    else:
-        judge.inconclusive(subject, f"no policy refused it, and an error is not a denial: {answer}")
-    return True
+    try:
+        return creation(what, claim(tenant, size, **spec)).send(client)
+    except RequestError as error:
+        denial = attribute(error)
+        if denial and denial.by in {POLICY, WEBHOOK}:
+            judge.passed(subject, f"refused by {denial}")
+        else:
+            judge.inconclusive(
+                subject, f"no policy refused it, and an error is not a denial: {error}"
+            )
+        return None

@@ -108,30 +108,21 @@ def container_of(cluster: ConnectedCluster) -> Object:
     """Builds the container of a probe, which only waits for commands."""
     size = {"cpu": "200m", "memory": "128Mi"}
     return {
-        "name": CONTAINER,
-        "image": probe_pods.image_of(cluster),
-        "imagePullPolicy": "IfNotPresent",
-        "args": ["pause"],
+        **probe_pods.container_of(CONTAINER, probe_pods.image_of(cluster), ["pause"], size, size),
         # The published image has /agnhost.
         "env": [{"name": "PATH", "value": "/:/usr/local/bin:/usr/bin:/bin"}],
-        "resources": {"requests": size, "limits": size},
         "securityContext": {**probe_pods.SECURITY, "readOnlyRootFilesystem": True},
     }
 
 
 def manifest_of(cluster: ConnectedCluster, namespace: str, labels: Mapping[str, str]) -> Object:
     """Builds a probe pod with a new name."""
-    spec = {
-        "containers": [container_of(cluster)],
-        "automountServiceAccountToken": False,
-        "enableServiceLinks": False,
-        "terminationGracePeriodSeconds": 0,
-        "activeDeadlineSeconds": LIFETIME,
-        # Nothing sets this condition. The pod is never ready, so a Service that selects it sends it no traffic.
-        "readinessGates": [{"conditionType": "k8sha.dev/never-ready"}],
-    }
-    metadata = {"name": nonce("k8sha-probe"), "namespace": namespace, "labels": dict(labels)}
-    return {"metadata": metadata, "spec": spec}
+    # Nothing sets this condition. The pod is never ready, so a Service that selects it sends it no traffic.
+    gates = [{"conditionType": "k8sha.dev/never-ready"}]
+    pod = probe_pods.pod_with([container_of(cluster)], nonce("k8sha-probe"), labels, None)
+    pod["spec"] |= {"activeDeadlineSeconds": LIFETIME, "readinessGates": gates}
+    pod["metadata"]["namespace"] = namespace
+    return pod
 
 
 @contextmanager

@@ -81,7 +81,7 @@ class ConnectivityProber:
         """Probes every connection once, concurrently, from new sockets. A failed probe raises nothing: its result is
         "not observed", with the reason."""
         began = clock.now()
-        nonces = {cell: f"n{secrets.token_hex(6)}" for cell in cells}
+        nonces = {cell: new_nonce() for cell in cells}
         by_source = grouped((cell.source, cell) for cell in cells)
 
         def probe(source: Pod) -> Iterable[tuple[Cell, Lane]]:
@@ -165,6 +165,11 @@ def _mark_unresolved_names(observations: dict[Cell, ProbeResult]) -> None:
             )
 
 
+def new_nonce() -> str:
+    """Returns a nonce that `ConnectivityProber.logs` can find."""
+    return f"n{secrets.token_hex(6)}"
+
+
 def question(cell: Cell, nonce: str) -> str:
     """Returns the request path that makes the agent probe a cell."""
     if cell.ask is Ask.DNS:
@@ -174,9 +179,11 @@ def question(cell: Cell, nonce: str) -> str:
     return dial(cell.host, cell.port, "http", f"echo?msg={nonce}".encode())
 
 
-def dns_question(nonce: str, zone: str = "svc.cluster.local") -> bytes:
+def dns_question(nonce: str) -> bytes:
     """Builds a DNS query for a nonexistent name (RFC 1035, section 4.1). Every response repeats the query."""
-    name = b"".join(bytes([len(part)]) + part.encode() for part in [nonce, *zone.split(".")])
+    name = b"".join(
+        bytes([len(part)]) + part.encode() for part in (nonce, "svc", "cluster", "local")
+    )
     header = b"k8\x01\x00\x00\x01\x00\x00\x00\x00\x00\x00"  # the id "k8", recursion desired, one question
     return header + name + b"\x00\x00\x01\x00\x01"  # the end of the name, type A, class IN
 

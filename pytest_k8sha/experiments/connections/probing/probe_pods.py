@@ -256,8 +256,7 @@ def serve_sctp(ground: ProbePods, namespaces: Iterable[str]) -> dict[str, str]:
                 LABEL: mark,
                 f"{LABEL}-pod": f"sctp-{number}",
             }
-            body = pod_of(f"{mark}-{number}", labels, node.node, image, ())
-            body["spec"]["containers"] = [_sctp_container(image)]
+            body = pod_with([_sctp_container(image)], f"{mark}-{number}", labels, node.node)
             pods.create(body, namespace)
 
     ready = _await(ground.cluster, mark, namespaces, len(namespaces) * len(ground.nodes), image)
@@ -339,23 +338,55 @@ def cannot_start(image: str, reason: str) -> NotEvaluated:
     )
 
 
-def _container(port: int, image: str, *, host: bool = False) -> dict[str, Any]:
-    name = "h" if host else "p"
+def container_of(
+    name: str,
+    image: str,
+    args: Sequence[str],
+    requests: Mapping[str, str],
+    limits: Mapping[str, str],
+) -> dict[str, Any]:
+    """Builds a container that runs a command of agnhost."""
     return {
-        "name": f"p{port}",
+        "name": name,
         "image": image,
         "imagePullPolicy": "IfNotPresent",
-        "args": ["netexec", f"--http-port={port}", f"--udp-port={port}"],
-        "ports": [
-            {"name": f"{name}-tcp-{port}", "containerPort": port, "protocol": TCP},
-            {"name": f"{name}-udp-{port}", "containerPort": port, "protocol": UDP},
-        ],
-        "resources": {
-            "requests": {"cpu": "30m", "memory": "32Mi"},
-            "limits": {"cpu": "300m", "memory": "128Mi"},
-        },
+        "args": list(args),
+        "resources": {"requests": requests, "limits": limits},
         "securityContext": SECURITY,
     }
+
+
+def pod_with(
+    containers: Sequence[Mapping[str, Any]],
+    name: str,
+    labels: Mapping[str, str],
+    node: str | None,
+    **spec: Any,
+) -> dict[str, Any]:
+    """Builds a pod without a token. The scheduler places it, so taints and quotas apply as usual. If ``node`` is None,
+    it may run on any node."""
+    if node is not None:
+        spec["nodeSelector"] = {HOSTNAME: node}
+    spec |= {
+        "terminationGracePeriodSeconds": 0,
+        "automountServiceAccountToken": False,
+        "enableServiceLinks": False,
+        "containers": containers,
+    }
+    return {"metadata": {"name": name, "labels": dict(labels)}, "spec": spec}
+
+
+def _container(port: int, image: str, *, host: bool = False) -> dict[str, Any]:
+    """Builds a server. The names of its ports differ on the host network, because these are also host ports."""
+    prefix = "h" if host else "p"
+    ports = [
+        {"name": f"{prefix}-{protocol.lower()}-{port}", "containerPort": port, "protocol": protocol}
+        for protocol in (TCP, UDP)
+    ]
+    args = ["netexec", f"--http-port={port}", f"--udp-port={port}"]
+    requests = {"cpu": "30m", "memory": "32Mi"}
+    limits = {"cpu": "300m", "memory": "128Mi"}
+    return {**container_of(f"p{port}", image, args, requests, limits), "ports": ports}
 
 
 SECURITY = {
@@ -371,34 +402,20 @@ SECURITY = {
 def pod_of(
     name: str, labels: Mapping[str, str], node: str | None, image: str, ports: Sequence[int] = PORTS
 ) -> dict[str, Any]:
-    """Builds a probe pod with one server per port. The scheduler places it, so taints and quotas apply as usual. If
-    ``node`` is None, it may run on any node.
+    """Builds a probe pod with one server per port.
 
     It has no readiness probe: the first round, with the policies lifted, shows whether it serves, and readiness probes
     would fill the logs that are searched for nonces.
     """
-    return {
-        "metadata": {"name": name, "labels": dict(labels)},
-        "spec": {
-            **({} if node is None else {"nodeSelector": {HOSTNAME: node}}),
-            "terminationGracePeriodSeconds": 0,
-            "automountServiceAccountToken": False,
-            "enableServiceLinks": False,
-            "containers": [_container(port, image) for port in ports],
-        },
-    }
+    return pod_with([_container(port, image) for port in ports], name, labels, node)
 
 
 def host_pod_of(
     name: str, labels: Mapping[str, str], node: str, image: str, ports: Sequence[int]
 ) -> dict[str, Any]:
-    """Builds a hostNetwork probe pod. Its port names differ, because these are also host ports."""
-    body = pod_of(name, labels, node, image)
-    body["spec"] |= {
-        "hostNetwork": True,
-        "containers": [_container(port, image, host=True) for port in ports],
-    }
-    return body
+    """Builds a hostNetwork probe pod."""
+    servers = [_container(port, image, host=True) for port in ports]
+    return pod_with(servers, name, labels, node, hostNetwork=True)
 
 
 def _service_of(name: str, selector: Mapping[str, str], *, node_port: bool) -> dict[str, Any]:

@@ -138,5 +138,5 @@ def require_no_proxy(attempt: ConnectionAttempt) -> None:
         raise Inconclusive(
             f"a proxy, such as that of a service mesh, accepts the connections of {attempt.sender.name} "
             f"to every port of pod {pod}, so an open port proves nothing",
-            remedy='evaluate the policies of the mesh with cluster.check("TEN-NET-015")',
+            remedy="evaluate the policies of the mesh with `k8sha tenants reach`",
         )

@@ -59,7 +59,7 @@ def require_no_other_way(
         raise Inconclusive(
             f"{tenant} does not reach {target} directly, but may reach it through {', '.join(ways)}",
             remedy="ask about a port that is not exposed with port=…, "
-            'or evaluate only direct connections with cluster.check("TEN-NET-015")',
+            "or evaluate only direct connections with `k8sha tenants reach`",
         )
 
     for namespace in tenant.namespaces:

@@ -116,7 +116,7 @@ class TenantProbes:
                 raise Inconclusive(
                     f"a probe with the labels {_text(labels)} would get the traffic of Service "
                     f"{namespace}/{name_of(service)}, so it was not started",
-                    remedy='evaluate the policies with cluster.check("TEN-NET-015")',
+                    remedy="evaluate the policies with `k8sha tenants reach`",
                 )
 
     def _await(self, probe: client_pods.ClientPod) -> Sender:

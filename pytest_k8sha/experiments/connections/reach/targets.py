@@ -65,7 +65,7 @@ def destinations_of(target: ReadyPods, port: int | str) -> list[Destination]:
     if not any(each.protocol == TCP for each in destinations):
         raise Inconclusive(
             f"{target} has no TCP port to try, and only a TCP server is certain to answer",
-            remedy='evaluate the policies between tenants with cluster.check("TEN-NET-015")',
+            remedy="evaluate the policies between tenants with `k8sha tenants reach`",
         )
     return unique(destinations)
 

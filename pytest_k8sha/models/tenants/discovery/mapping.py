@@ -16,6 +16,7 @@ from pytest_k8sha.core.errors import FileProblem, FileProblems, UsageError
 from pytest_k8sha.core.kubernetes.names import is_dns_label
 from pytest_k8sha.core.yaml_io.documents import parse_file, single_mapping
 from pytest_k8sha.core.yaml_io.models import message_of, validate
+from pytest_k8sha.models.rbac.rbac_rules import account_groups
 from pytest_k8sha.models.tenants.promises import PROMISES
 
 
@@ -178,10 +179,7 @@ def impersonated(tenants: Iterable[Mapped]) -> dict[str, set[str]]:
             names["groups"].add("system:authenticated")
             if persona.serviceAccount:
                 names["serviceaccounts"].add(persona.serviceAccount)
-                names["groups"] |= {
-                    "system:serviceaccounts",
-                    f"system:serviceaccounts:{tenant.namespaces[0]}",
-                }
+                names["groups"].update(account_groups(tenant.namespaces[0]))
             else:
                 names["users"].add(persona.user)
                 names["groups"].update(persona.groups)

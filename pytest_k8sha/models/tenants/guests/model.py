@@ -18,7 +18,7 @@ from pytest_k8sha.core.safety.guard import Guard
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.models.tenants import template
 from pytest_k8sha.models.tenants.guests.access import Access
-from pytest_k8sha.models.tenants.tenancy_models.base import promised
+from pytest_k8sha.models.tenants.promises import with_promises
 from pytest_k8sha.models.tenants.tenant import Tenant
 
 if TYPE_CHECKING:
@@ -146,11 +146,7 @@ class GuestModel(ABC):
             filled = order.model_copy(
                 update={"namespaces": order.namespaces or [order.name], "personas": personas}
             )
-            return [
-                filled.model_copy(
-                    update={"promises": promised(filled, self.promises - {"lifecycle"})}
-                )
-            ]
+            return [with_promises(filled, self.promises - {"lifecycle"})]
 
         folder = order.template or self.default_template
         if folder is None or options.kubeconfig:
@@ -162,7 +158,7 @@ class GuestModel(ABC):
 
         order = order.model_copy(update={"name": order.name or nonce("guest"), "template": folder})
         filled, _ = template.prepare(order)
-        return [filled.model_copy(update={"promises": promised(filled, self.promises)})]
+        return [with_promises(filled, self.promises)]
 
     def create(self, cluster: ConnectedCluster, order: TenantSpec) -> Guest:
         """Creates a guest and waits for its API server. For an existing guest, only verifies that it exists."""
@@ -196,13 +192,9 @@ class GuestModel(ABC):
         return guest
 
     def describe(self, cluster: ConnectedCluster, order: TenantSpec) -> Guest:
-        existing = self.options_of(order).existing
-        personas = {
-            role: template.persona(
-                cluster, role, persona, order.namespaces[0], impersonated=existing
-            )
-            for role, persona in order.personas.items()
-        }
+        personas = template.personas_of(
+            cluster, order, impersonated=self.options_of(order).existing
+        )
         return Guest(cluster, order.name, tuple(order.namespaces), personas, spec=order, model=self)
 
     def delete(self, tenant: Tenant) -> None:

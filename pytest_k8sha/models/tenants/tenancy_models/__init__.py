@@ -1,4 +1,4 @@
 """Tenancy models: how tenants are created, and what isolation they promise. Each model has its own module.
 
-Start with `base`.
+Start with `namespace`.
 """

@@ -10,13 +10,12 @@ from pydantic import BaseModel, ConfigDict, Field
 from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
 from pytest_k8sha.models.tenants import impersonation, template
 from pytest_k8sha.models.tenants.discovery import mapping
-from pytest_k8sha.models.tenants.promises import PROMISES
-from pytest_k8sha.models.tenants.tenancy_models.base import promised
-from pytest_k8sha.models.tenants.tenant import Tenant
+from pytest_k8sha.models.tenants.promises import PROMISES, with_promises
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.spec import TenantSpec
+    from pytest_k8sha.models.tenants.tenant import Tenant
 
 
 class ExistingOptions(BaseModel):
@@ -31,7 +30,7 @@ class ExistingOptions(BaseModel):
 
 
 class ExistingModel:
-    """The `models.tenants.tenancy_models.base.TenancyModel` of tenants that already exist. It is read-only, and
+    """The `TenancyModel` of tenants that already exist. It is read-only, and
     acts as a persona through impersonation or a kubeconfig, so it works under any impact ceiling."""
 
     name = "existing"
@@ -85,11 +84,8 @@ class ExistingModel:
         ]
 
     def _filled(self, order: TenantSpec) -> TenantSpec:
-        update = {
-            "namespaces": order.namespaces or [order.name],
-            "promises": promised(order, self.promises),
-        }
-        return order.model_copy(update=update)
+        filled = order.model_copy(update={"namespaces": order.namespaces or [order.name]})
+        return with_promises(filled, self.promises)
 
     def create(self, cluster: ConnectedCluster, order: TenantSpec) -> Tenant:
         """Verifies that the tenant matches its description. Raises `EnvironmentFailure` with all mismatches."""
@@ -109,15 +105,7 @@ class ExistingModel:
         return tenant
 
     def describe(self, cluster: ConnectedCluster, order: TenantSpec) -> Tenant:
-        personas = {
-            role: template.persona(
-                cluster, role, persona_order, order.namespaces[0], impersonated=True
-            )
-            for role, persona_order in order.personas.items()
-        }
-        return Tenant(
-            cluster, order.name, tuple(order.namespaces), personas, spec=order, model=self
-        )
+        return template.describe(cluster, order, self, impersonated=True)
 
     def delete(self, tenant: Tenant) -> None:
         raise UsageError("an existing tenant cannot be deleted", value=tenant.name)

@@ -9,8 +9,7 @@ from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.models.tenants import template
-from pytest_k8sha.models.tenants.promises import PROMISES
-from pytest_k8sha.models.tenants.tenancy_models.base import promised
+from pytest_k8sha.models.tenants.promises import PROMISES, with_promises
 
 if TYPE_CHECKING:
     from pydantic import BaseModel
@@ -20,7 +19,7 @@ if TYPE_CHECKING:
 
 
 class NamespaceModel:
-    """The `models.tenants.tenancy_models.base.TenancyModel` of plain namespaces. A tenant without a template
+    """The `TenancyModel` of plain namespaces. A tenant without a template
     must already exist, and is used as its spec describes it.
 
     A subclass can change its defaults::
@@ -47,7 +46,7 @@ class NamespaceModel:
         named_order = order if order.name else order.model_copy(update={"name": nonce("tenant")})
         filled, _ = template.prepare(named_order)
         promises = self.promises if filled.template else self.promises - {"lifecycle"}
-        return [filled.model_copy(update={"promises": promised(filled, promises)})]
+        return [with_promises(filled, promises)]
 
     def create(self, cluster: ConnectedCluster, order: TenantSpec) -> Tenant:
         return template.establish(cluster, order, self)

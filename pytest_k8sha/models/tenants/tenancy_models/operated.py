@@ -11,11 +11,9 @@ from pydantic import BaseModel, ConfigDict, Field
 
 from pytest_k8sha.clusters.kube.normalize import built_in
 from pytest_k8sha.core.errors import (
-    ApiError,
     EnvironmentFailure,
     FileProblem,
     FileProblems,
-    NotEvaluated,
     WaitTimeout,
 )
 from pytest_k8sha.core.kubernetes.objects import name_of
@@ -23,8 +21,7 @@ from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.plan_file import OptionSeconds
 from pytest_k8sha.core.wait import await_no_problem
 from pytest_k8sha.models.tenants import template
-from pytest_k8sha.models.tenants.promises import PROMISES
-from pytest_k8sha.models.tenants.tenancy_models.base import promised
+from pytest_k8sha.models.tenants.promises import PROMISES, with_promises
 
 if TYPE_CHECKING:
     from fractions import Fraction
@@ -103,19 +100,13 @@ class OperatedModel(ABC):
                 [FileProblem(str(filled.template), 0, "", problem) for problem in problems]
             )
 
-        return [filled.model_copy(update={"promises": promised(filled, self.promises)})]
+        return [with_promises(filled, self.promises)]
 
     def create(self, cluster: ConnectedCluster, order: TenantSpec) -> Tenant:
         filled, objects = template.prepare(order)
         tenant = self.describe(cluster, filled)
-        cluster.client.discovery.forget()  # the manifests of `apply` may have added the CRD
-        try:
-            cluster.resource(self.api_version, self.kind)
-        except NotEvaluated as error:
-            raise EnvironmentFailure(
-                f"cluster {cluster.name} has no {self.api_version} {self.kind}",
-                remedy=f"install {self.operator}, or choose another tenancy model",
-            ) from error
+        remedy = f"install {self.operator}, or choose another tenancy model"
+        template.installed(cluster, self.api_version, self.kind, remedy)
 
         template.refuse_foreign(cluster, tenant.namespaces)
         from_template = {name_of(obj): obj for obj in objects if built_in(obj) == "Namespace"}
@@ -150,12 +141,7 @@ class OperatedModel(ABC):
 
     def create_new(self, tenant: Tenant, obj: Object) -> None:
         """Creates an object, and never adopts one that exists. Raises `UsageError` in that case."""
-        try:
-            tenant.cluster.resource(obj["apiVersion"], obj["kind"]).create(obj)
-        except ApiError as error:
-            if error.status == 409:
-                raise template.already_exists(obj["kind"], name_of(obj)) from error
-            raise
+        template.create_new(tenant.cluster, obj)
 
     def apply_to_each(self, tenant: Tenant, objects: Sequence[Object]) -> None:
         """Applies objects to every namespace of the tenant, RoleBindings last. One that names its namespace is

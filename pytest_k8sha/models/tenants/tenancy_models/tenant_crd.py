@@ -9,11 +9,9 @@ from pydantic import BaseModel, ConfigDict, Field
 
 from pytest_k8sha.clusters.expectations import Expectations
 from pytest_k8sha.core.errors import (
-    ApiError,
     EnvironmentFailure,
     FileProblem,
     FileProblems,
-    NotEvaluated,
     WaitTimeout,
 )
 from pytest_k8sha.core.kubernetes.objects import labels_of
@@ -24,8 +22,7 @@ from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.models.tenants import template
-from pytest_k8sha.models.tenants.promises import PROMISES
-from pytest_k8sha.models.tenants.tenancy_models.base import promised
+from pytest_k8sha.models.tenants.promises import PROMISES, with_promises
 from pytest_k8sha.models.tenants.tenancy_models.tenant_schemas import (
     has_handbook_schema,
     normalized,
@@ -58,7 +55,7 @@ class TenantCrdOptions(BaseModel):
 
 
 class TenantCrdModel:
-    """The `models.tenants.tenancy_models.base.TenancyModel` of Tenant objects. The template holds the Tenant
+    """The `TenancyModel` of Tenant objects. The template holds the Tenant
     object; the cluster has the CustomResourceDefinition, and a controller for it."""
 
     name = "tenant-crd"
@@ -89,7 +86,7 @@ class TenantCrdModel:
         if (spec.get("security") or {}).get("podSecurity") == "privileged":
             promises.remove("pod-security")
 
-        return [filled.model_copy(update={"promises": promised(filled, promises)})]
+        return [with_promises(filled, promises)]
 
     def create(self, cluster: ConnectedCluster, order: TenantSpec) -> Tenant:
         options = TenantCrdOptions.model_validate(order.keys)
@@ -102,12 +99,7 @@ class TenantCrdModel:
         template.refuse_foreign(cluster, order.namespaces)
         # The controller creates the namespaces, so record them in the journal before creating the Tenant.
         cluster.announce_namespaces(order.namespaces)
-        try:
-            tenants.create(body)
-        except ApiError as error:
-            if error.status == 409:
-                raise template.already_exists(KIND, order.name) from error
-            raise
+        template.create_new(cluster, body)
 
         self._await_ready(tenants, order.name, options.deadline)
         for namespace in order.namespaces:
@@ -135,14 +127,8 @@ class TenantCrdModel:
         return LABEL_RUN not in labels_of(obj)
 
     def _resource(self, cluster: ConnectedCluster) -> Resource:
-        cluster.client.discovery.forget()  # the manifests of `apply` may have added the CRD
-        try:
-            return cluster.resource(API, KIND)
-        except NotEvaluated as error:
-            raise EnvironmentFailure(
-                f"cluster {cluster.name} has no {API} {KIND}",
-                remedy="apply fixtures/crds/tenant.yaml and run a controller for it; see docs/tenancy-models.md",
-            ) from error
+        remedy = "apply fixtures/crds/tenant.yaml and run a controller for it; see docs/tenancy-models.md"
+        return template.installed(cluster, API, KIND, remedy)
 
     @staticmethod
     def _object(order: TenantSpec, objects: list[Object]) -> Object:

@@ -161,7 +161,7 @@ READS_ONE_SECRET = Grant("acme-admin", "globex", "get", "secrets", "db")
 def test_a_named_object_is_reviewed_although_the_rules_are_incomplete():
     _, tenants = server(READS_ONE_SECRET, complete=False)
 
-    [scan] = review_access([(tenants[0].admin, "globex", PAIRS)])
+    [scan] = review_access([(tenants[0].admin, ["globex"], PAIRS)])
 
     assert [pair.what for pair, _ in scan.allowed] == ["secrets 'db'"]
 
@@ -226,7 +226,7 @@ def test_an_api_group_with_stale_discovery_is_reviewed(grants, verdict):
 
 def review_accounts_of_acme(*grants):
     _, tenants = server(*grants)
-    return review_access([(persona, "globex", PAIRS) for persona in tenants[0].accounts()])
+    return review_access([(persona, ["globex"], PAIRS) for persona in tenants[0].accounts()])
 
 
 def test_accounts_with_the_same_rules_get_one_review_each():
@@ -251,7 +251,7 @@ def review_100_users(cluster):
     personas = [
         Persona(cluster, "user", user=f"user-{n}", groups=(f"group-{n}",)) for n in range(100)
     ]
-    return review_access((persona, "globex", SIX_READS) for persona in personas)
+    return review_access((persona, ["globex"], SIX_READS) for persona in personas)
 
 
 def permission_counts(scans):

@@ -147,6 +147,12 @@ def test_access_that_two_bindings_granted_is_not_new_when_only_the_cluster_wide_
     assert reported(before, now) == NOTHING
 
 
+def shortened_code(pairs):
+    resources = permission_findings.permissions_code(pairs).split(";")
+    rest = f":{len(resources) - 12}" if len(resources) > 12 else ""
+    return ";".join(resources[:12]) + rest
+
+
 def of_earlier_release(world):
     """Returns the findings with the cause codes of an earlier release.
 
@@ -155,11 +161,7 @@ def of_earlier_release(world):
     """
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(access, "trace_bindings", lambda _: None)
-        patch.setattr(
-            access_matrix,
-            "permissions_code",
-            lambda pairs, **_: permission_findings.permissions_code(pairs),
-        )
+        patch.setattr(access_matrix, "permissions_code", shortened_code)
         patch.setattr(public_bindings, "cause_code", lambda grants: grants[0].code)
         return world.findings()
 

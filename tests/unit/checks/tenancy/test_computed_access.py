@@ -216,14 +216,14 @@ def test_nothing_is_computed_beside_another_authorizer(authorizer):
     cluster = RbacServer([Grant("user-7", "one", "delete", "kind-9", listed=False)], **authorizer)
 
     assert allowed(cluster, ["one"], count=9) == {("user-7", "one", "delete", "kind-9")}
-    assert not review_access([(users(cluster)[0], "one", PAIRS)])[0].computed
+    assert not review_access([(users(cluster)[0], ["one"], PAIRS)])[0].computed
 
 
 def test_a_review_without_an_answer_confirms_nothing_for_later_checks():
     cluster = RbacServer([])
     allowed(cluster, ["one"], count=1)
     cluster.webhook_down = True
-    requests = [(persona, "one", PAIRS) for persona in users(cluster)[1:]]
+    requests = [(persona, ["one"], PAIRS) for persona in users(cluster)[1:]]
 
     first_check = review_access(requests)
     later_check = review_access(requests)
@@ -288,11 +288,11 @@ def test_one_request_that_succeeds_against_the_rules_leads_to_all_reviews():
     cluster = RbacServer([])
     personas = users(cluster)
     pairs = [Pair("list", "", "secrets")]
-    review_access((persona, "other", pairs) for persona in personas)
+    review_access((persona, ["other"], pairs) for persona in personas)
     cluster.grants.append(Grant("user-1", "other", "list", "secrets", listed=False))
 
     denial = computed_denial(personas[1], Attempt("", "GET", "/api/v1/namespaces/other/secrets"))
-    scans = review_access((persona, "other", pairs) for persona in personas)
+    scans = review_access((persona, ["other"], pairs) for persona in personas)
 
     assert not denial
     assert [scan.persona.user for scan in scans if scan.allowed] == ["user-1"]

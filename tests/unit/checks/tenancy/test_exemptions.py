@@ -41,7 +41,7 @@ class FakePersona:
 
     def __init__(self, name, verbs="create patch", admission=lambda _body: ""):
         self.name = name
-        self.user = name
+        self.user = self.who = name
         self.verbs = verbs.split()
         self.admission = admission
         self.sent = []
@@ -184,7 +184,7 @@ def test_a_user_that_an_admission_policy_exempts_is_reported():
     )
     judge = Judge()
 
-    admission_policies.judge_create(judge, tenant.cluster, [tenant], "labels")
+    admission_policies.judge_create(judge, tenant.cluster, [tenant], admission_policies.labels)
 
     assert len(failed_subjects(judge)) == 2
     assert all(subject.endswith("by runner") for subject in failed_subjects(judge))

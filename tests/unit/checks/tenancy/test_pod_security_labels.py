@@ -6,8 +6,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from pytest_k8sha.checks.tenancy.admission.podsecurity import PREFIX
 from pytest_k8sha.checks.tenancy.admission.podsecurity_labels import judge_labels
+from pytest_k8sha.checks.tenancy.fixes.pod_security import PREFIX
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.verdicts.judge import Judge

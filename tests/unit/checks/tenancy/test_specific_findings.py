@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from pytest_k8sha.checks.tenancy.fair_share.quota_keys import ignored_keys
-from pytest_k8sha.checks.tenancy.fair_share.quota_usage import judge_usage
+from pytest_k8sha.checks.tenancy.fair_share.quota_usage import check_usage
 from pytest_k8sha.checks.tenancy.fixes.pod_security import meets, node_access
 from pytest_k8sha.checks.tenancy.rbac import permission_titles
 from pytest_k8sha.core.model import ObjectRef, Verdict
@@ -72,7 +72,9 @@ def test_a_quota_limits_an_extended_resource_only_with_the_prefix(hard, requeste
     )
     judge = Judge()
 
-    judge_usage(judge, uncached(cluster), [SimpleNamespace(name="shop", namespaces=["shop"])])
+    tenants = [SimpleNamespace(name="shop", namespaces=["shop"])]
+    options = SimpleNamespace(thresholds=Thresholds(), prices=None)
+    check_usage(uncached(cluster), tenants, judge, options)
 
     assert judge.conclude()[0] is verdict
 

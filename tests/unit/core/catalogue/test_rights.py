@@ -15,7 +15,7 @@ from click.testing import CliRunner, Result
 
 from pytest_k8sha.checks.tenancy.rbac import visibility
 from pytest_k8sha.cli.app import app
-from pytest_k8sha.clusters.spec import PersonaSpec
+from pytest_k8sha.clusters.spec import TenantSpec
 from pytest_k8sha.core.catalogue import permissions
 from pytest_k8sha.core.catalogue.check_index import function_of
 from pytest_k8sha.core.catalogue.declaration import SUITES, Catalogue
@@ -23,8 +23,7 @@ from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.safety.guard import CONNECTING, Target
 from pytest_k8sha.core.text import plural_of
 from pytest_k8sha.models.diagnosis.failure_state import object_summary
-from pytest_k8sha.models.rbac.access import Rule
-from pytest_k8sha.models.rbac.access_types import HARMLESS, Pair
+from pytest_k8sha.models.rbac.access_types import HARMLESS, Pair, Rule
 from pytest_k8sha.models.tenants import template
 from pytest_k8sha.models.tenants.discovery import mapping
 from pytest_k8sha.systems.longhorn.checks import LONGHORN
@@ -289,8 +288,10 @@ def test_only_the_identities_of_a_mapping_may_be_impersonated(impersonated_names
 def test_only_the_groups_that_the_personas_send_may_be_impersonated(impersonated_names):
     cluster = None  # the groups of these personas do not depend on it
     groups = set()
-    for name, spec in PERSONAS.items():
-        persona = template.persona(cluster, name, PersonaSpec.model_validate(spec), "acme-prod")
+    order = TenantSpec.model_validate(
+        {"name": "acme", "namespaces": ["acme-prod"], "personas": PERSONAS}
+    )
+    for persona in template.describe(cluster, order).personas.values():
         groups.update(persona.groups)
 
     assert impersonated_names["groups"] == groups

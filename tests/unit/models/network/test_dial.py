@@ -204,7 +204,7 @@ def test_the_agent_does_not_log_its_own_question_as_an_arrival() -> None:
 
 def test_a_dns_question() -> None:
     """Twelve bytes of header, the labels, type A, class IN; and it survives the way through a query string."""
-    raw = network_dial.dns_question(NONCE, "svc.cluster.local")
+    raw = network_dial.dns_question(NONCE)
     assert raw[12:26] == b"\x0d" + NONCE.encode()
     assert raw.endswith(b"\x05local\x00\x00\x01\x00\x01")
     assert "%00%01" in dial("10.96.0.10", 53, "udp", raw)

@@ -8,7 +8,11 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.checks.tenancy.network_isolation import network, probed_connections
+from pytest_k8sha.checks.tenancy.network_isolation import (
+    network,
+    network_policies,
+    probed_connections,
+)
 from pytest_k8sha.checks.tenancy.network_isolation.connectivity_table import Table
 from pytest_k8sha.checks.tenancy.network_isolation.convergence import Settled
 from pytest_k8sha.checks.tenancy.network_isolation.survey import Survey, unliftable
@@ -39,7 +43,13 @@ PROBES = {
 }
 CILIUM = [custom("CiliumNetworkPolicy.cilium.io", name) for name in TENANTS]
 OWN: Object = {"podSelector": {}}
-CHECKS = ("002", "003", "004", "006", "010")
+CHECKS = (
+    network.cross_tenant,
+    network.into_tenants,
+    network.every_node,
+    network.out_of_tenants,
+    network.whole_table,
+)
 
 
 def isolated(*peers: Object) -> list[Object]:
@@ -107,7 +117,7 @@ def verdicts(survey: Survey, named: str = "") -> list[Verdict]:
     results = []
     for check in CHECKS:
         judge = Judge()
-        network.CHECKS[f"TEN-NET-{check}"](judge, survey)
+        check(judge, survey)
         assert any(named in finding.seen for finding in judge.findings), check
         assert all(finding.code for finding in judge.findings if finding.verdict is FAILED)
         results.append(judge.conclude()[0])
@@ -214,3 +224,23 @@ def test_a_probe_in_an_existing_tenant_names_the_policy_that_may_allow_it() -> N
     (finding,) = judge.findings
     assert finding.verdict is FAILED
     assert "CiliumNetworkPolicy" in finding.remedy
+
+
+def test_a_doubtful_opening_is_named_beside_a_certain_one() -> None:
+    """An exception for the certain opening must not hide the other."""
+    sources = [{"namespaceSelector": {}}, {"ipBlock": {"cidr": "0.0.0.0/0"}}]
+    ingress = [
+        {"from": [source], "ports": [{"port": port}]}
+        for source, port in zip(sources, (5432, 6379), strict=True)
+    ]
+    spec = {"podSelector": {}, "ingress": ingress}
+    rules = rules_of(*(written(spec, name) for name in TENANTS))
+    rules.cilium = True  # an ipBlock may not match pods
+    judge = Judge()
+
+    network_policies.judge_neighbours(judge, surveyed(rules, within_namespaces))
+
+    certain, doubtful = judge.findings[:2]
+    assert (certain.verdict, certain.code) == (FAILED, "allowed-by-policy:TCP 5432")
+    assert doubtful.is_inconclusive
+    assert "TCP 6379" in doubtful.seen

@@ -16,7 +16,7 @@ from pytest_k8sha.models.network.connectivity_matrix import (
     ProbeResult,
     Route,
     cells,
-    expect,
+    promise_for,
 )
 from pytest_k8sha.models.network.endpoints import Address, Pod, Service, ServicePort
 from pytest_k8sha.models.network.evaluate import Evaluator
@@ -53,8 +53,8 @@ def test_a_service_promises_what_its_backend_does() -> None:
     one = cells([OTHER], [Listener(WEB, (("TCP", 8080),), (SERVICE,))], routes=[Route.SERVICE_IP])[
         0
     ]
-    assert expect([DENY], [], one, NODES).expected is Expected.BLOCKED
-    assert expect([], [], one, NODES).expected is Expected.OPEN
+    assert promise_for(Evaluator([DENY]), one, NODES).expected is Expected.BLOCKED
+    assert promise_for(Evaluator([]), one, NODES).expected is Expected.OPEN
 
 
 def test_a_node_port_promises_only_what_every_reading_agrees_on() -> None:
@@ -72,23 +72,23 @@ def test_a_node_port_promises_only_what_every_reading_agrees_on() -> None:
     )[0]
     closed = policy("globex", podSelector={}, policyTypes=["Ingress"])
     # Its own node may be what the policies see, and that one always gets through.
-    assert expect([closed], [], far, NODES).expected is Expected.UNDEFINED
-    assert expect([closed], [], far, [NODE2]).expected is Expected.BLOCKED
-    assert expect([DENY], [], far, NODES).expected is Expected.BLOCKED
-    assert expect([], [], far, NODES).expected is Expected.OPEN
+    assert promise_for(Evaluator([closed]), far, NODES).expected is Expected.UNDEFINED
+    assert promise_for(Evaluator([closed]), far, [NODE2]).expected is Expected.BLOCKED
+    assert promise_for(Evaluator([DENY]), far, NODES).expected is Expected.BLOCKED
+    assert promise_for(Evaluator([]), far, NODES).expected is Expected.OPEN
 
 
 def test_the_network_plugin_decides_whether_an_isolated_pod_reaches_its_node() -> None:
     (cell,) = cells([WEB], [Listener(NODE1, (("TCP", 10250),))])
-    assert expect([DENY], [], cell, NODES).expected is Expected.UNDEFINED
-    assert expect([], [], cell, NODES).expected is Expected.OPEN
+    assert promise_for(Evaluator([DENY]), cell, NODES).expected is Expected.UNDEFINED
+    assert promise_for(Evaluator([]), cell, NODES).expected is Expected.OPEN
 
 
 def _table(
     outcome: ConnectionOutcome, lifted: ConnectionOutcome | None, *policies: object
 ) -> Table:
     cell = cells([OTHER], [Listener(WEB, (("TCP", 8080),))])[0]
-    promise = expect(list(policies), [], cell, NODES)  # type: ignore[arg-type]
+    promise = promise_for(Evaluator(list(policies)), cell, NODES)  # type: ignore[arg-type]
     return Table(
         {cell: promise}, {cell: ProbeResult(outcome)}, {cell: ProbeResult(lifted)} if lifted else {}
     )
@@ -126,7 +126,7 @@ def test_whose_names_resolve_is_reported() -> None:
     Names of one's own tenant are not told."""
     listeners = [Listener(WEB, (("TCP", 8080),), (SERVICE,))]
     ways = cells([OTHER, CACHE], listeners, routes=[Route.SERVICE_NAME])
-    promises = {c: expect([], [], c, NODES) for c in ways}
+    promises = {c: promise_for(Evaluator([]), c, NODES) for c in ways}
     for outcome, resolves in (
         (ConnectionOutcome.NO_NAME, "no"),
         (ConnectionOutcome.BLOCKED, "yes"),
@@ -147,7 +147,7 @@ def test_the_node_that_does_not_enforce_is_named() -> None:
     )
     ways = [c for c in ways if not c.source.same(c.target)]
     deny = policy(podSelector={}, policyTypes=["Ingress"])
-    promises = {c: expect([deny], [], c, NODES) for c in ways}
+    promises = {c: promise_for(Evaluator([deny]), c, NODES) for c in ways}
     # Ingress is owed by the node of the target: n1 lets everything in, n2 nothing.
     seen = {
         c: ProbeResult(
@@ -170,7 +170,7 @@ def test_a_neighbours_node_is_no_excuse() -> None:
     ways = [c for c in cells([WEB, OTHER], listeners) if not c.source.same(c.target)]
     both = [policy(podSelector={}, policyTypes=["Ingress", "Egress"])]
     both.append(policy("globex", podSelector={}, policyTypes=["Ingress"]))
-    promises = {c: expect(both, [], c, NODES) for c in ways}
+    promises = {c: promise_for(Evaluator(both), c, NODES) for c in ways}
     # n1 drops nothing: what n2 owes as well stays closed all the same.
     seen = {
         c: ProbeResult(

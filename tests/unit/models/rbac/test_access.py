@@ -10,9 +10,9 @@ from hypothesis import strategies as st
 
 from pytest_k8sha.checks.tenancy.rbac.permission_findings import listing
 from pytest_k8sha.clusters.kube.discovery import Kind
-from pytest_k8sha.models.rbac.access import VERBS, Rule, plan, served_pairs
+from pytest_k8sha.models.rbac.access import VERBS, plan, served_pairs
 from pytest_k8sha.models.rbac.access_scan import Scan
-from pytest_k8sha.models.rbac.access_types import Pair
+from pytest_k8sha.models.rbac.access_types import Pair, Rule
 
 RESOURCES = ("pods", "secrets", "deployments")
 SUBRESOURCES = ("", "exec", "status")

@@ -18,8 +18,7 @@ from pytest_k8sha.core.errors import FileProblems, UsageError
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.models.tenants import template
 from pytest_k8sha.models.tenants.discovery import mapping
-from pytest_k8sha.models.tenants.promises import PROMISES
-from pytest_k8sha.models.tenants.tenancy_models.base import check_promises
+from pytest_k8sha.models.tenants.promises import PROMISES, check_promises
 from pytest_k8sha.models.tenants.tenancy_models.namespace import NamespaceModel
 from pytest_k8sha.models.tenants.tenancy_models.registry import Models
 

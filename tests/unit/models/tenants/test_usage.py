@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from pytest_k8sha.checks.tenancy.fair_share.quota_usage import judge_usage
+from pytest_k8sha.checks.tenancy.fair_share.quota_usage import check_usage
 from pytest_k8sha.cli import schema
 from pytest_k8sha.cli.production.tenants import written
 from pytest_k8sha.core.errors import FileProblems
@@ -19,6 +19,7 @@ from pytest_k8sha.core.kubernetes import pod_resources
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.models.tenants.resource_usage import prices, usage
+from pytest_k8sha.models.tenants.resource_usage.usage import Thresholds
 from pytest_k8sha.results import load, make
 from pytest_k8sha.results.html import usage as drawn
 from tests.unit.report_sample import START
@@ -138,6 +139,10 @@ def test_an_uncounted_resource_is_not_unused() -> None:
         "unknown",
         "unknown",
     ]
+
+
+def judge_usage(judge: Judge, cluster, tenants) -> None:
+    check_usage(cluster, tenants, judge, SimpleNamespace(thresholds=Thresholds(), prices=None))
 
 
 def test_usage_without_quotas_is_not_evaluated() -> None:
