@@ -90,12 +90,6 @@ class LocalReleaseKind(ReleaseKind):
     release: Callable[[dict[str, Any], Objects], Release]
 
 
-def render(package: Package, folder: Path, release: Release) -> tuple[str, str]:
-    """Returns the manifests of a package, or else why it was not rendered, with the command that renders it."""
-    outcome = attempt(package, folder, release)
-    return outcome.text, explanation(outcome)
-
-
 def explanation(outcome: RenderResult) -> str:
     """Returns why a package was not rendered, with what to do; empty if it was."""
     return outcome.reason and f"{outcome.reason}; run `{outcome.command} | k8sha lint -`"

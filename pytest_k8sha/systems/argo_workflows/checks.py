@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.kubernetes.conditions import conditions_of
-from pytest_k8sha.extension import Cause, NotEvaluated, Scope, check, redact_text
+from pytest_k8sha.extension import Cause, NotEvaluated, Problem, Scope, check, redact_text
 from pytest_k8sha.lint.engine.finding import severity_of
 from pytest_k8sha.models.workloads.objects import subject
 from pytest_k8sha.systems.argo_workflows import API_VERSION, GROUP, KINDS, definitions
@@ -56,17 +56,11 @@ def check_workflows(cluster: ConnectedCluster, judge: Judge) -> None:
             _judge_workflow(judge, obj, scope, accounts)
 
 
-class _Mistake(NamedTuple):
-    code: str
-    message: str
-    remedy: str
-
-
 def _judge_workflow(judge: Judge, obj: Object, scope: Scope, accounts: Collection[str]) -> None:
     """Reports all mistakes of one object in one finding."""
     try:
         errors = [finding for finding in mistakes(obj, scope) if severity_of(finding) == "error"]
-        found = [_Mistake(error.code, error.seen, error.remedy) for error in errors]
+        found = [Problem(error.seen, error.code, remedy=error.remedy) for error in errors]
         found += _missing_templates(obj, scope)
         found += _missing_accounts(obj, accounts)
         found += _submission_errors(obj)
@@ -84,26 +78,18 @@ def _judge_workflow(judge: Judge, obj: Object, scope: Scope, accounts: Collectio
     judge.failed(obj, seen="; ".join(messages), remedy="; ".join(remedies), code=",".join(codes))
 
 
-def _missing_templates(obj: Object, scope: Scope) -> Iterator[_Mistake]:
-    spec, _ = definitions.spec_of(obj)
+def _missing_templates(obj: Object, scope: Scope) -> Iterator[Problem]:
     namespace = obj["metadata"].get("namespace", "")
-    references = [spec.get("workflowTemplateRef")]
-    for template, at in definitions.templates(obj):
-        references += [call.get("templateRef") for call, _ in definitions.calls(template, at)]
-
-    for reference in references:
-        if not reference:
-            continue
-
+    for reference in definitions.references(obj):
         kind, name, home = definitions.target(reference, namespace)
         # A ClusterWorkflowTemplate uses the objects of the namespace in which it is submitted.
         is_known = "{{" not in name and (namespace or reference.get("clusterScope"))
         if is_known and name not in scope.by_name(GROUP, kind, home):
             message = f"{kind} {name} does not exist"
-            yield _Mistake(f"missing-template:{name}", message, f"create {kind} {name}")
+            yield Problem(message, f"missing-template:{name}", remedy=f"create {kind} {name}")
 
 
-def _missing_accounts(obj: Object, accounts: Collection[str]) -> Iterator[_Mistake]:
+def _missing_accounts(obj: Object, accounts: Collection[str]) -> Iterator[Problem]:
     spec, _ = definitions.spec_of(obj)
     templates = [template for template, _ in definitions.templates(obj)]
     namespace = obj["metadata"].get("namespace", "")
@@ -112,14 +98,16 @@ def _missing_accounts(obj: Object, accounts: Collection[str]) -> Iterator[_Mista
         is_known = name and namespace and "{{" not in name
         if is_known and f"ServiceAccount {namespace}/{name}" not in accounts:
             message = f"ServiceAccount {name} does not exist"
-            yield _Mistake(f"missing-service-account:{name}", message, "create it, with its roles")
+            yield Problem(
+                message, f"missing-service-account:{name}", remedy="create it, with its roles"
+            )
 
 
-def _submission_errors(obj: Object) -> Iterator[_Mistake]:
+def _submission_errors(obj: Object) -> Iterator[Problem]:
     for condition in conditions_of(obj):
         if condition["type"] in {"SpecError", "SubmissionError"} and condition["status"] == "True":
             message = f"the controller reports {redact_text(condition.get('message'))}"
-            yield _Mistake("not-submitted", message, "correct the CronWorkflow")
+            yield Problem(message, "not-submitted", remedy="correct the CronWorkflow")
 
 
 CHECKS = [check_workflows]

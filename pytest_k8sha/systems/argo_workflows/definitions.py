@@ -44,6 +44,14 @@ def parameters(parent: Object, key: str) -> dict[str, dict[str, Any]]:
     }
 
 
+def references(obj: Object) -> list[Object]:
+    """Returns the ``workflowTemplateRef`` and each ``templateRef`` of a definition."""
+    found = [spec_of(obj)[0].get("workflowTemplateRef")]
+    for template, at in templates(obj):
+        found += [call.get("templateRef") for call, _ in calls(template, at)]
+    return [reference for reference in found if reference]
+
+
 def target(reference: Object, namespace: str) -> tuple[str, str, str]:
     """Returns the kind, name and namespace of a ``templateRef`` or ``workflowTemplateRef``."""
     if reference.get("clusterScope"):
@@ -77,12 +85,8 @@ def always_has(obj: Object, scope: Scope, has: Callable[[Object], object]) -> bo
 
 def _calls(caller: Object, obj: Object) -> bool:
     """Returns whether another definition refers to ``obj``, as a whole or to one of its templates."""
-    references = [
-        call.get("templateRef")
-        for template, at in templates(caller)
-        for call, _ in calls(template, at)
-    ]
-    references.append(spec_of(caller)[0].get("workflowTemplateRef"))
     namespace = obj["metadata"].get("namespace", "")
-    targets = (target(r, caller["metadata"].get("namespace", namespace)) for r in references if r)
+    targets = (
+        target(r, caller["metadata"].get("namespace", namespace)) for r in references(caller)
+    )
     return caller is not obj and (obj["kind"], obj["metadata"].get("name"), namespace) in targets

@@ -17,18 +17,6 @@ from pytest_k8sha.lint.chaos.linter import rules_in
 
 MODULES = (objects, legacy, selectors, timing, network, pods, application_faults, orchestration)
 
-GROUPS = {
-    "0": "Files, objects and structure",
-    "1": "Manifests for 1.x",
-    "2": "Selectors",
-    "3": "Durations",
-    "4": "NetworkChaos and action blocks",
-    "5": "The other kinds",
-    "6": "Schedule, Workflow, StatusCheck",
-    "7": "Annotations and status",
-}
-"""Headings of the rule reference, by the first digit of the rule number."""
-
 
 CHAOS_LINTERS = [
     ManifestLinter(
@@ -36,7 +24,14 @@ CHAOS_LINTERS = [
         rules_in(*MODULES),
         objects.check,
         load_schemas=schemas.from_folder,
-        sections={f"CHL-{digit}": title for digit, title in GROUPS.items()},
+        sections={
+            "CHL-1": "Manifests for 1.x",
+            "CHL-2": "Selectors",
+            "CHL-3": "Durations",
+            "CHL-4": "NetworkChaos and action blocks",
+            "CHL-5": "The other kinds",
+            "CHL-6": "Schedule, Workflow, StatusCheck",
+        },
         risk_rules={"system": selectors.SYSTEM},
         unique_name_rules={"DNSChaos": objects.DNS_SAME},
         note="The rules for Chaos Mesh are built in. For `--schemas`, export its CRDs with\n"

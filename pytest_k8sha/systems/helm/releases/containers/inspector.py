@@ -6,13 +6,14 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.verbs import container_logs
+from pytest_k8sha.clusters.verbs.ports import is_running
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.kubernetes import pod_diagnosis
 from pytest_k8sha.core.kubernetes.conditions import is_observed
 from pytest_k8sha.core.kubernetes.events import latest
 from pytest_k8sha.core.kubernetes.object_keys import Key
-from pytest_k8sha.core.kubernetes.objects import annotations_of, is_being_deleted, name_of, value_at
+from pytest_k8sha.core.kubernetes.objects import annotations_of, is_being_deleted, name_of
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.pod_diagnosis import NEVER
 from pytest_k8sha.core.kubernetes.pod_resources import container_limit, written_quantities
@@ -66,7 +67,7 @@ class Inspector:
         if workload["kind"] not in WORKLOADS:
             return True
 
-        pods = [pod for pod in pods_of(workload, neighbours) if _is_active(pod)]
+        pods = [pod for pod in pods_of(workload, neighbours) if is_running(pod)]
         containers = containers_of(Key.of(workload), pods)
         unprobed = [each for each in containers if not each.spec.get("readinessProbe")]
         # A list, so that the time starts for all containers at once.
@@ -262,10 +263,6 @@ class Inspector:
 
         masks.learn(secrets, [], [container.pod])
         return one_line(masks.text(message))[:_QUOTED]
-
-
-def _is_active(pod: Object) -> bool:
-    return value_at(pod, "status.phase") == "Running" and not is_being_deleted(pod)
 
 
 def _may_recover(key: Key, pods: list[Object], neighbours: list[Object]) -> bool:
