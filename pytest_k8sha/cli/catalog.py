@@ -17,11 +17,10 @@ from pytest_k8sha.core.tables import markdown_table
 COLUMNS = ("id", "title", "suite", "severity", "impact", "requires", "controls", "mutants")
 
 
-@click.command("catalog")
-@click.argument("folders", nargs=-1, type=click.Path(path_type=Path, exists=True, file_okay=False))
+@click.command("catalog", cls=options.Command)
+@click.argument("folders", nargs=-1, type=options.EXISTING_FOLDER)
 @click.option("--markdown", is_flag=True, help="Print a Markdown table.")
 @options.as_json
-@options.debug
 def catalog(folders: tuple[Path, ...], *, markdown: bool, as_json: bool) -> None:
     """List every check of the suites in FOLDERS (default: the bundled suites)."""
     rows = described(_catalogue(folders))

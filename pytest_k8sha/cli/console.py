@@ -37,6 +37,11 @@ def say(text: str = "") -> None:
     write(f"{printable(text)}\n")
 
 
+def say_all(lines: Iterable[str]) -> None:
+    for line in lines:
+        say(line)
+
+
 def raw(text: str) -> None:
     """Prints text in a format with its own escaping, such as GitHub Actions annotations. The caller escapes it."""
     write(f"{text}\n")

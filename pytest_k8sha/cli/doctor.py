@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.base import Progress
     from pytest_k8sha.clusters.providers.local.programs import Finder
     from pytest_k8sha.clusters.providers.registry import Registry
+    from pytest_k8sha.clusters.spec import ClusterSpec
 
 GOOD = "good"
 WARNING = "warning"
@@ -39,14 +40,18 @@ MEMORY_MIB = 2200
 class Item:
     """The result of one inspection. Only a *bad* one prevents the default local clusters from running."""
 
-    topic: str
     name: str
-    """What was inspected. Items are printed under their ``topic``."""
+    """What was inspected."""
     state: str
     """`GOOD`, `WARNING` or `BAD`."""
     seen: str
     """What the inspection found, for display."""
     remedy: str = ""
+
+    def __str__(self) -> str:
+        mark = {GOOD: "ok  ", WARNING: "warn", BAD: "BAD "}[self.state]
+        remedy = f"\n        remedy: {self.remedy}" if self.remedy else ""
+        return f"  {mark}  {self.name}: {self.seen}{remedy}"
 
 
 _EPILOG = """
@@ -58,16 +63,14 @@ that needs `kubernetes=` or the tag of kindest/node to name 1.31 or later.
 """
 
 
-@click.command("doctor", epilog=_EPILOG)
-@click.option(
+@click.command("doctor", cls=options.Command, epilog=_EPILOG)
+@options.repeatable(
     "--cluster",
-    multiple=True,
     metavar="NAME=PROVIDER[:ARGUMENT][,key=value…]",
-    help="Probe the capabilities of this cluster, read-only. Repeatable.",
+    help="Probe the capabilities of this cluster, read-only.",
 )
 @click.option("--prepare", is_flag=True, help="First download or build the missing programs.")
 @options.as_json
-@options.debug
 def doctor(cluster: tuple[str, ...], *, prepare: bool, as_json: bool) -> None:
     """Check what can run on this machine, and give a remedy for what cannot.
 
@@ -80,63 +83,58 @@ def doctor(cluster: tuple[str, ...], *, prepare: bool, as_json: bool) -> None:
 
     settings = Settings.from_environment()
     registry = Registry()
-    fleet_spec = from_options(cluster, registry, Models()) if cluster else None
+    orders = from_options(cluster, registry, Models()).clusters if cluster else {}
     with console.working("checking this machine") as progress:
         if prepare:
             _finder(settings, progress).prepare()
 
-        items = list(look(settings, registry))
-        probed: dict[str, dict[str, Any]] = {}
-        if fleet_spec:
-            for name in fleet_spec.clusters:
-                progress(f"probing the capabilities of cluster {name}")
-            probed = probe(settings, registry, fleet_spec)
+        topics = look(settings, registry)
+        probed = {}
+        for name, order in orders.items():
+            progress(f"probing the capabilities of cluster {name}")
+            probed[name] = _probe(name, order)
 
-    items += [
-        Item("cluster", name, BAD, facts["problem"])
-        for name, facts in probed.items()
-        if "problem" in facts
+    topics["cluster"] = [
+        Item(name, BAD, facts["problem"]) for name, facts in probed.items() if "problem" in facts
     ]
-    healthy = all(item.state != BAD for item in items)
+    items = [{"topic": topic, **asdict(item)} for topic in topics for item in topics[topic]]
+    healthy = all(item["state"] != BAD for item in items)
     if as_json:
-        console.dump(
-            {"good": healthy, "items": [asdict(item) for item in items], "clusters": probed}
-        )
+        console.dump({"good": healthy, "items": items, "clusters": probed})
     else:
-        _show(items, probed, good=healthy)
+        _show(topics, probed, good=healthy)
 
     if not healthy:
-        click.get_current_context().exit(3)
+        sys.exit(3)
 
 
-def look(settings: Settings, registry: Registry) -> Iterator[Item]:
-    """Inspects everything that needs no request to a cluster."""
-    yield from _python()
-    yield from _programs(settings)
-    yield from _machine(settings)
-    yield from _leftovers(settings)
-    yield from _kept(settings, registry)
-    yield from _contexts()
-    yield from _providers(registry)
-    yield from _extras()
+def look(settings: Settings, registry: Registry) -> dict[str, list[Item]]:
+    """Inspects everything that needs no request to a cluster. Returns the items by topic."""
+    topics = {
+        "python": _python(),
+        "programs": _programs(settings),
+        "machine": _machine(settings),
+        "runs": _leftovers(settings),
+        "kept clusters": _kept(),
+        "kubeconfig": _contexts(),
+        **{name: _prerequisites(registry.get(name)) for name in registry.names},
+        "extras": _extras(),
+    }
+    return {topic: list(items) for topic, items in topics.items()}
 
 
 def _python() -> Iterator[Item]:
     version = ".".join(map(str, sys.version_info[:3]))
     system = sys.platform
-    yield Item("python", "Python", GOOD, f"{version} ({sys.executable})")
+    yield Item("Python", GOOD, f"{version} ({sys.executable})")
     if system.startswith("linux"):
-        yield Item("python", "system", GOOD, system)
+        yield Item("system", GOOD, system)
     elif system == "darwin":
         description = "macOS: the processes of a killed run keep running until `k8sha recover`"
-        yield Item("python", "system", WARNING, description)
+        yield Item("system", WARNING, description)
     else:
         yield Item(
-            "python",
-            "system",
-            BAD,
-            f"{system}: the local provider needs Linux or macOS",
-            "use Linux or WSL",
+            "system", BAD, f"{system}: the local provider needs Linux or macOS", "use Linux or WSL"
         )
 
 
@@ -150,20 +148,14 @@ def _programs(settings: Settings) -> Iterator[Item]:
             installed = finder.here(family)
         except K8shaError as error:
             yield from (
-                Item("programs", name, BAD, error.problem, error.remedy or "")
-                for name in family.programs
+                Item(name, BAD, error.problem, error.remedy or "") for name in family.programs
             )
             continue
 
         for name in family.programs:
             program = installed.get(name)
             if program:
-                yield Item(
-                    "programs",
-                    name,
-                    GOOD,
-                    f"{program.version} from {program.source}: {program.path}",
-                )
+                yield Item(name, GOOD, f"{program.version} from {program.source}: {program.path}")
                 continue
 
             missing = True
@@ -172,37 +164,28 @@ def _programs(settings: Settings) -> Iterator[Item]:
             why = f" ({'; '.join(notes)})" if notes else ""
             if plans:
                 yield Item(
-                    "programs",
-                    name,
-                    WARNING,
-                    f"not installed{why}; it would be {', else '.join(plans)}",
+                    name, WARNING, f"not installed{why}; it would be {', else '.join(plans)}"
                 )
             else:
                 remedy = "install Go or a conda-forge client, or set K8SHA_BIN_DIR to a folder that has it"
                 if finder.ways.disabled_by:
                     remedy = f"run `k8sha doctor --prepare` without {finder.ways.disabled_by}"
                 yield Item(
-                    "programs",
-                    name,
-                    BAD,
-                    f"not installed, and cannot be downloaded or built{why}",
-                    remedy,
+                    name, BAD, f"not installed, and cannot be downloaded or built{why}", remedy
                 )
 
     yield _snapshot_tools(finder)
     if go:
-        yield Item("programs", "go", GOOD, go)
+        yield Item("go", GOOD, go)
     else:
         description = "not installed; needed only to build programs"
         remedy = "install Go, or set K8SHA_BIN_DIR to a folder with the programs" if missing else ""
-        yield Item("programs", "go", WARNING if missing else GOOD, description, remedy)
+        yield Item("go", WARNING if missing else GOOD, description, remedy)
 
     free = _free_mib(settings.cache)
     if missing and free is not None and free < BUILD_MIB:
         description = f"{free} MiB free for {settings.cache}"
-        yield Item(
-            "programs", "room to build", WARNING, description, f"a build needs {BUILD_MIB} MiB"
-        )
+        yield Item("room to build", WARNING, description, f"a build needs {BUILD_MIB} MiB")
 
 
 def _snapshot_tools(finder: Finder) -> Item:
@@ -213,23 +196,16 @@ def _snapshot_tools(finder: Finder) -> Item:
     try:
         installed = finder.here(STORE_TOOLS)
     except K8shaError as error:
-        return Item("programs", name, WARNING, error.problem, error.remedy or "")
+        return Item(name, WARNING, error.problem, error.remedy or "")
 
     if len(installed) == len(STORE_TOOLS.programs):
         return Item(
-            "programs",
-            name,
-            GOOD,
-            ", ".join(f"{tool.name} {tool.version}" for tool in installed.values()),
+            name, GOOD, ", ".join(f"{tool.name} {tool.version}" for tool in installed.values())
         )
 
     needed = f"{', '.join(STORE_TOOLS.programs)} {STORE_TOOLS.oldest} or newer"
     return Item(
-        "programs",
-        name,
-        WARNING,
-        f"not installed; the restore suite needs {needed}",
-        "k8sha doctor --prepare",
+        name, WARNING, f"not installed; the restore suite needs {needed}", "k8sha doctor --prepare"
     )
 
 
@@ -264,11 +240,7 @@ def _machine(settings: Settings) -> Iterator[Item]:
         base = _nearest_existing(folder)
         if not (base.is_dir() and os.access(base, os.W_OK | os.X_OK)):
             yield Item(
-                "machine",
-                name,
-                BAD,
-                f"{folder} cannot be written",
-                f"set {variable} to a writable folder",
+                name, BAD, f"{folder} cannot be written", f"set {variable} to a writable folder"
             )
             continue
 
@@ -277,7 +249,7 @@ def _machine(settings: Settings) -> Iterator[Item]:
         remedy = (
             "" if enough else f"free disk space, or set {variable}; a cluster needs {DISK_MIB} MiB"
         )
-        yield Item("machine", name, GOOD if enough else BAD, f"{folder}, {free} MiB free", remedy)
+        yield Item(name, GOOD if enough else BAD, f"{folder}, {free} MiB free", remedy)
 
     memory = psutil.virtual_memory().available // 2**20
     enough = memory >= MEMORY_MIB
@@ -286,8 +258,8 @@ def _machine(settings: Settings) -> Iterator[Item]:
         if enough
         else f"stop other programs: the clusters of `k8sha run` need about {MEMORY_MIB} MiB"
     )
-    yield Item("machine", "memory", GOOD if enough else WARNING, f"{memory} MiB available", remedy)
-    yield Item("machine", "cores", GOOD, f"{usable_cores()}")
+    yield Item("memory", GOOD if enough else WARNING, f"{memory} MiB available", remedy)
+    yield Item("cores", GOOD, f"{usable_cores()}")
     yield _ports()
     yield _hostnames()
 
@@ -299,7 +271,7 @@ def _hostnames() -> Item:
         description = "each member of a local cluster gets its own"
     else:
         description = "the members of a local cluster share one, so AVL-API-002 cannot tell their API servers apart"
-    return Item("machine", "host names", GOOD, description)
+    return Item("host names", GOOD, description)
 
 
 def _ports() -> Item:
@@ -312,14 +284,9 @@ def _ports() -> Item:
         try:
             ports.reserve(folder, needed).release()
         except (K8shaError, OSError) as error:
-            return Item("machine", "ports", BAD, str(error))
+            return Item("ports", BAD, str(error))
 
-    return Item(
-        "machine",
-        "ports",
-        GOOD,
-        f"{needed} are free on 127.0.0.1 from {ports.FIRST} to {ports.LAST}",
-    )
+    return Item("ports", GOOD, f"{needed} are free on 127.0.0.1 from {ports.FIRST} to {ports.LAST}")
 
 
 def _leftovers(settings: Settings) -> Iterator[Item]:
@@ -330,32 +297,30 @@ def _leftovers(settings: Settings) -> Iterator[Item]:
     killed = [run for run, running in runs.items() if not running]
     active = [run for run, running in runs.items() if running]
     if killed:
-        yield Item("runs", "killed runs", WARNING, ", ".join(killed), "k8sha recover")
+        yield Item("killed runs", WARNING, ", ".join(killed), "k8sha recover")
     else:
-        yield Item("runs", "killed runs", GOOD, "none")
+        yield Item("killed runs", GOOD, "none")
 
     if active:
-        yield Item("runs", "running", GOOD, ", ".join(active))
+        yield Item("running", GOOD, ", ".join(active))
 
 
-def _kept(settings: Settings, registry: Registry) -> Iterator[Item]:
+def _kept() -> Iterator[Item]:
     """Inspects whether each kept cluster is still alive."""
-    from pytest_k8sha.clusters.provisioner import ClusterProvisioner
+    from pytest_k8sha.cli import existing_clusters
 
-    provisioner = ClusterProvisioner(settings, registry, lambda _: None)
+    provisioner = existing_clusters.provisioner()
     for name, state in provisioner.kept().items():
         try:
             alive = provisioner.alive(state)
         except K8shaError as error:
-            yield Item("kept clusters", name, WARNING, f"its state is unknown: {error}")
+            yield Item(name, WARNING, f"its state is unknown: {error}")
             continue
 
         if alive:
-            yield Item("kept clusters", name, GOOD, f"alive, {state.provider}")
+            yield Item(name, GOOD, f"alive, {state.provider}")
         else:
-            yield Item(
-                "kept clusters", name, WARNING, "dead", commands.command("k8sha down {}", name)
-            )
+            yield Item(name, WARNING, "dead", commands.command("k8sha down {}", name))
 
 
 def _contexts() -> Iterator[Item]:
@@ -365,28 +330,23 @@ def _contexts() -> Iterator[Item]:
     try:
         names = kubeconfig.names()
     except K8shaError as error:
-        yield Item("kubeconfig", files, WARNING, str(error), "correct the file, or KUBECONFIG")
+        yield Item(files, WARNING, str(error), "correct the file, or KUBECONFIG")
         return
 
     description = ", ".join(names) if names else "no context (none is needed for local clusters)"
-    yield Item("kubeconfig", files, GOOD, description)
+    yield Item(files, GOOD, description)
 
 
-def _providers(registry: Registry) -> Iterator[Item]:
-    """Inspects the prerequisites of the other providers. The default local clusters need none of them."""
+def _prerequisites(provider: object) -> Iterator[Item]:
+    """Inspects what another provider needs. The default local clusters need none of it."""
     from pytest_k8sha.clusters.providers.base import SupportsPrerequisites
 
-    for name in registry.names:
-        provider = registry.get(name)
-        if isinstance(provider, SupportsPrerequisites):
-            for need in provider.prerequisites():
-                yield Item(
-                    name,
-                    need.what,
-                    GOOD if need.ok else WARNING,
-                    need.detail,
-                    "" if need.ok else need.remedy,
-                )
+    if isinstance(provider, SupportsPrerequisites):
+        for need in provider.prerequisites():
+            if need.ok:
+                yield Item(need.what, GOOD, need.detail)
+            else:
+                yield Item(need.what, WARNING, need.detail, need.remedy)
 
 
 def _extras() -> Iterator[Item]:
@@ -395,36 +355,29 @@ def _extras() -> Iterator[Item]:
 
     use = "pytest -n, tests in parallel"
     if find_spec("xdist"):
-        yield Item("extras", "xdist", GOOD, f"installed: {use}", "")
+        yield Item("xdist", GOOD, f"installed: {use}", "")
     else:
         remedy = commands.command("pip install pytest-xdist")
-        yield Item("extras", "xdist", GOOD, f"not installed: {use}", remedy)
+        yield Item("xdist", GOOD, f"not installed: {use}", remedy)
 
 
-def probe(settings: Settings, registry: Registry, order: Any) -> dict[str, dict[str, Any]]:
-    """Returns the capabilities of each cluster. A cluster that does not exist yet is reported, not created."""
-    from pytest_k8sha.cli.existing_clusters import opened
-    from pytest_k8sha.core import temporary
+def _probe(name: str, order: ClusterSpec) -> dict[str, Any]:
+    """Returns the capabilities of a cluster. One that does not exist yet is reported, not created."""
+    from pytest_k8sha.cli import existing_clusters
 
-    facts: dict[str, dict[str, Any]] = {}
-    with temporary.folder() as folder:
-        for name, cluster_order in order.clusters.items():
-            try:
-                cluster = opened(settings, registry, name, cluster_order, folder)
-                if cluster is None:
-                    facts[name] = {"made": "by the run"}
-                    continue
-                capabilities = cluster.capabilities
-            except K8shaError as error:
-                facts[name] = {"problem": str(error)}
-            else:
-                facts[name] = {
-                    "version": capabilities.version,
-                    "uid": capabilities.uid,
-                    "capabilities": capabilities.as_dict(),
-                    "problems": capabilities.problems,
-                }
-    return facts
+    try:
+        with existing_clusters.find(name, order) as cluster:
+            if cluster is None:
+                return {"made": "by the run"}
+            capabilities = cluster.capabilities
+            return {
+                "version": capabilities.version,
+                "uid": capabilities.uid,
+                "capabilities": capabilities.as_dict(),
+                "problems": capabilities.problems,
+            }
+    except K8shaError as error:
+        return {"problem": str(error)}
 
 
 def _nearest_existing(folder: Path) -> Path:
@@ -440,19 +393,10 @@ def _free_mib(folder: Path) -> int | None:
         return None
 
 
-def _show(items: list[Item], probed: dict[str, dict[str, Any]], *, good: bool) -> None:
+def _show(topics: dict[str, list[Item]], probed: dict[str, dict[str, Any]], *, good: bool) -> None:
     """Prints the items by topic, then the capabilities of each probed cluster, then the conclusion."""
-    topic = ""
-    for item in items:
-        if item.topic != topic:
-            topic = item.topic
-            console.say(f"\n{topic}" if item is not items[0] else topic)
-
-        mark = {GOOD: "ok  ", WARNING: "warn", BAD: "BAD "}[item.state]
-        console.say(
-            f"  {mark}  {item.name}: {item.seen}"
-            + (f"\n        remedy: {item.remedy}" if item.remedy else "")
-        )
+    sections = ["\n".join([topic, *map(str, items)]) for topic, items in topics.items() if items]
+    console.say("\n\n".join(sections))
 
     for name, facts in probed.items():
         if "problem" in facts:  # already printed as an item

@@ -15,7 +15,6 @@ import click
 from pytest_k8sha.cli import console, options
 from pytest_k8sha.core import commands, durations
 from pytest_k8sha.core.errors import K8shaError, UsageError
-from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.runs import inputs
 
 if TYPE_CHECKING:
@@ -24,10 +23,9 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.spec import FleetSpec
 
 
-@click.command("up")
+@click.command("up", cls=options.Command)
 @options.clusters
 @options.as_json
-@options.debug
 def up(cluster: tuple[str, ...], fleet: Path | None, *, as_json: bool) -> None:
     """Create clusters that are kept until `k8sha down NAME` or `k8sha down --all` deletes them.
 
@@ -35,8 +33,10 @@ def up(cluster: tuple[str, ...], fleet: Path | None, *, as_json: bool) -> None:
     same name and options. The run, not this command, acts on the keys apply, images, build, tenants and
     chaos_mesh.
     """
+    from pytest_k8sha.cli import existing_clusters
+
     with console.working("creating clusters") as progress:
-        provisioner = _provisioner(progress)
+        provisioner = existing_clusters.provisioner(progress)
         spec = inputs.read_fleet(cluster, fleet, provisioner.registry)
         states = _create_kept(provisioner, spec, progress)
 
@@ -94,12 +94,13 @@ def _create_kept(
             raise
 
 
-@click.command("status")
+@click.command("status", cls=options.Command)
 @options.as_json
-@options.debug
 def status(*, as_json: bool) -> None:
     """Show the kept clusters: state, version, processes, memory and age."""
-    provisioner = _provisioner(_quiet)
+    from pytest_k8sha.cli import existing_clusters
+
+    provisioner = existing_clusters.provisioner()
     rows = [described(provisioner, state) for state in provisioner.kept().values()]
     if as_json:
         console.dump({"clusters": rows})
@@ -130,20 +131,20 @@ def status(*, as_json: bool) -> None:
             console.say(f"{row['name']} is dead: {commands.command('k8sha down {}', row['name'])}")
 
 
-@click.command("down")
+@click.command("down", cls=options.Command)
 @click.argument("names", nargs=-1)
 @click.option("--all", "everything", is_flag=True, help="Delete every kept cluster.")
 @click.option("--force", is_flag=True, help="Also delete clusters that a run is using.")
 @options.as_json
-@options.debug
 def down(names: tuple[str, ...], *, everything: bool, force: bool, as_json: bool) -> None:
     """Delete the kept clusters NAMES, or all of them, with their folders."""
+    from pytest_k8sha.cli import existing_clusters
     from pytest_k8sha.clusters.runs import users
 
     if bool(names) == everything:
         raise UsageError("give the names of clusters, or --all", remedy="`k8sha status` lists them")
 
-    provisioner = _provisioner(_quiet)
+    provisioner = existing_clusters.provisioner()
     kept = provisioner.places()
     for name in names:
         if name not in kept:
@@ -163,7 +164,7 @@ def down(names: tuple[str, ...], *, everything: bool, force: bool, as_json: bool
         click.confirm(f"{message}. Delete it anyway?", abort=True, err=True)
 
     with console.working("deleting clusters") as progress:
-        provisioner = _provisioner(progress)
+        provisioner = existing_clusters.provisioner(progress)
         for name in to_delete:
             progress(f"{name}: deleting")
             provisioner.drop(name)
@@ -189,18 +190,11 @@ def described(keeper: ClusterProvisioner, state: ClusterState) -> dict[str, Any]
     return {
         **_plain(state),
         "alive": alive,
-        "version": _version(keeper, state) if alive else "",
+        "version": _version(state) if alive else "",
         "processes": count,
         "memory_mib": memory // 2**20,
         "age_s": round(clock.epoch() - created),
     }
-
-
-def _provisioner(progress: Progress) -> ClusterProvisioner:
-    from pytest_k8sha.clusters.providers.registry import Registry
-    from pytest_k8sha.clusters.provisioner import ClusterProvisioner
-
-    return ClusterProvisioner(Settings.from_environment(), Registry(), progress)
 
 
 def _plain(state: ClusterState) -> dict[str, Any]:
@@ -223,26 +217,11 @@ def _processes(folder: str) -> tuple[int, int]:
     return count, memory
 
 
-def _version(keeper: ClusterProvisioner, state: ClusterState) -> str:
+def _version(state: ClusterState) -> str:
     """Returns the Kubernetes version of a cluster. Empty if its API server does not respond."""
-    from pytest_k8sha.api.cluster import Cluster
-    from pytest_k8sha.core import temporary
-    from pytest_k8sha.core.model import Impact, Run
+    from pytest_k8sha.cli import existing_clusters
 
-    with temporary.folder() as private:
-        run = Run(id="status", owner="status", expires=0)
-        cluster = Cluster(
-            state,
-            keeper.registry.get(state.provider),
-            run=run,
-            private=private,
-            ceiling=Impact.OBSERVE,
-        )
-        try:
-            return str(cluster.client.request("GET", "/version", timeout=3.0).get("gitVersion", ""))
-        except K8shaError:
-            return ""
-
-
-def _quiet(_: str) -> None:
-    """Discards progress messages, for quick commands."""
+    with existing_clusters.opened({state.name: state}) as clusters, suppress(K8shaError):
+        version = clusters[state.name].client.request("GET", "/version", timeout=3.0)
+        return str(version.get("gitVersion", ""))
+    return ""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -10,9 +11,7 @@ from typing import TYPE_CHECKING
 import click
 
 from pytest_k8sha.cli import console, options
-from pytest_k8sha.core.durations import HOUR
 from pytest_k8sha.core.errors import UsageError
-from pytest_k8sha.core.settings import Settings
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
@@ -20,21 +19,15 @@ if TYPE_CHECKING:
     from pytest_k8sha.experiments.backups.manifests.backup import Backup
 
 
-@click.group("backup")
+@click.group("backup", cls=options.Group)
 def backup() -> None:
     """Create backups."""
 
 
 @backup.command("manifests")
 @click.argument("cluster", metavar="CLUSTER")
-@click.option(
-    "--out",
-    required=True,
-    type=click.Path(path_type=Path, file_okay=False),
-    help="An empty folder.",
-)
+@click.option("--out", required=True, type=options.FOLDER, help="An empty folder.")
 @options.as_json
-@options.debug
 def backup_manifests(cluster: str, *, out: Path, as_json: bool) -> None:
     """Write every object of CLUSTER into a folder, without changing the cluster.
 
@@ -54,7 +47,7 @@ def backup_manifests(cluster: str, *, out: Path, as_json: bool) -> None:
         console.say(f"{len(written.objects)} objects in {out}")
 
 
-@click.group("restore")
+@click.group("restore", cls=options.Group)
 def restore() -> None:
     """Restore backups into clusters that k8sha created."""
 
@@ -65,21 +58,17 @@ def restore() -> None:
     "--into", "into", required=True, metavar="CLUSTER", help="A cluster that `k8sha up` keeps."
 )
 @click.option("--overwrite", is_flag=True, help="Overwrite objects that exist already.")
-@click.option(
+@options.repeatable(
     "--allow-kind",
     "allow_kinds",
-    multiple=True,
     metavar="KIND",
-    help="On kind, also restore this kind, although it may have outside effects. Repeatable.",
+    help="On kind, also restore this kind, although it may have outside effects.",
 )
 @click.option(
     "--no-isolation", is_flag=True, help="On kind, let the restored pods connect to your network."
 )
 @options.as_json
-@options.debug
-@click.pass_context
 def restore_manifests(
-    ctx: click.Context,
     path: Path,
     *,
     into: str,
@@ -147,7 +136,7 @@ def restore_manifests(
         for name, reason in (*notes.items(), *failures.items()):
             console.say(f"{name}: {reason}")
 
-    ctx.exit(1 if failures else 0)
+    sys.exit(1 if failures else 0)
 
 
 def _add_namespaces(backup: Backup, cluster: Cluster) -> list[str]:
@@ -168,36 +157,24 @@ def _add_namespaces(backup: Backup, cluster: Cluster) -> list[str]:
 @contextmanager
 def _opened(name: str, ceiling: Impact) -> Iterator[Cluster]:
     """Opens a kept cluster, or a context read-only. Raises `UsageError` for any other name."""
-    from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.cli import existing_clusters
     from pytest_k8sha.clusters.providers.base import ClusterState
-    from pytest_k8sha.clusters.providers.registry import Registry
-    from pytest_k8sha.clusters.provisioner import ClusterProvisioner
-    from pytest_k8sha.core import clock, temporary
-    from pytest_k8sha.core.model import Impact, Run, nonce
+    from pytest_k8sha.core.model import Impact
 
-    registry = Registry()
-    with temporary.folder() as private:
-        kind, _, context = name.partition(":")
-        if kind == "context" and context:
-            if ceiling > Impact.OBSERVE:
-                raise UsageError(
-                    "cannot restore into a cluster that k8sha did not create", value=name
-                )
-            state = ClusterState(context, "context", str(private), "", context)
-        else:
-            kept = ClusterProvisioner(Settings.from_environment(), registry, lambda _: None).kept()
-            if name not in kept:
-                contexts = ["context:NAME"] if ceiling is Impact.OBSERVE else []
-                remedy = "create one with `k8sha up --cluster NAME=local`"
-                raise UsageError(
-                    "no kept cluster has this name",
-                    value=name,
-                    allowed=[*kept, *contexts],
-                    remedy=remedy,
-                )
-            state = kept[name]
+    kind, _, context = name.partition(":")
+    if kind == "context" and context:
+        if ceiling > Impact.OBSERVE:
+            raise UsageError("cannot restore into a cluster that k8sha did not create", value=name)
+        state = ClusterState(context, "context", "", "", context)
+    else:
+        kept = existing_clusters.provisioner().kept()
+        if name not in kept:
+            allowed = [*kept, "context:NAME"] if ceiling is Impact.OBSERVE else [*kept]
+            remedy = "create one with `k8sha up --cluster NAME=local`"
+            raise UsageError(
+                "no kept cluster has this name", value=name, allowed=allowed, remedy=remedy
+            )
+        state = kept[name]
 
-        run = Run(nonce("command"), "k8sha-command", int(clock.epoch()) + HOUR)
-        yield Cluster(
-            state, registry.get(state.provider), run=run, private=private, ceiling=ceiling
-        )
+    with existing_clusters.opened({name: state}, ceiling) as clusters:
+        yield clusters[name]

@@ -18,6 +18,35 @@ from pytest_k8sha.runs.inputs import EXCEPTIONS, OUT
 
 FAIL_ON = ("new", "problems", "critical", "high", "any")
 
+PATH = click.Path(path_type=Path)
+FILE = click.Path(path_type=Path, dir_okay=False)
+FOLDER = click.Path(path_type=Path, file_okay=False)
+EXISTING_PATH = click.Path(path_type=Path, exists=True)
+EXISTING_FILE = click.Path(path_type=Path, exists=True, dir_okay=False)
+EXISTING_FOLDER = click.Path(path_type=Path, exists=True, file_okay=False)
+
+type Decorator = Callable[[Callable[..., Any]], Callable[..., Any]]
+
+
+class Command(click.Command):
+    """A command with ``--debug``, which prints the traceback of an error."""
+
+    def __init__(self, *args: Any, **settings: Any) -> None:
+        super().__init__(*args, **settings)
+        debug = click.Option(
+            ["--debug"],
+            is_flag=True,
+            expose_value=False,
+            is_eager=True,
+            callback=_remember(DEBUG),
+            help="Show the traceback of an error.",
+        )
+        self.params.append(debug)
+
+
+class Group(click.Group):
+    command_class = Command
+
 
 class Duration(click.types.FloatParamType):
     """A number of seconds, or a duration with a unit."""
@@ -57,134 +86,23 @@ def _remember(key: str) -> Callable[[click.Context, click.Parameter, bool], bool
     return callback
 
 
-def debug[F: Callable[..., Any]](function: F) -> F:
-    """Adds ``--debug``, which prints the traceback of an error."""
-    return click.option(
-        "--debug",
-        is_flag=True,
-        expose_value=False,
-        is_eager=True,
-        callback=_remember(DEBUG),
-        help="Show the traceback of an error.",
-    )(function)
+def repeatable(*flags: str, help: str, **settings: Any) -> Decorator:  # noqa: A002 - as in click
+    """Returns an option that can be given several times, and whose help says so."""
+    return click.option(*flags, multiple=True, help=f"{help} Repeatable.", **settings)
 
 
-def as_json[F: Callable[..., Any]](function: F) -> F:
-    """Adds ``--json``, which prints only JSON to stdout, as the parameter ``as_json``."""
-    return click.option(
-        "--json",
-        "as_json",
-        is_flag=True,
-        is_eager=True,
-        callback=_remember(JSON),
-        help="Print JSON, and nothing else, to the standard output.",
-    )(function)
+def together(*options: Decorator) -> Decorator:
+    """Returns one decorator for several options."""
+
+    def decorate(function: Callable[..., Any]) -> Callable[..., Any]:
+        for option in reversed(options):
+            function = option(function)
+        return function
+
+    return decorate
 
 
-def contexts[F: Callable[..., Any]](function: F) -> F:
-    """Adds ``--context`` and ``--kubeconfig``, as ``contexts`` (a tuple of names) and ``kubeconfig`` (a path or
-    None)."""
-    function = click.option(
-        "--kubeconfig",
-        type=click.Path(path_type=Path, exists=True, dir_okay=False),
-        help="The kubeconfig (default: KUBECONFIG, then ~/.kube/config).",
-    )(function)
-    return click.option(
-        "--context",
-        "contexts",
-        multiple=True,
-        metavar="NAME",
-        help="A context of the kubeconfig. Repeatable.",
-    )(function)
-
-
-def clusters[F: Callable[..., Any]](function: F) -> F:
-    """Adds ``--cluster`` and ``--fleet``, as ``cluster`` (a tuple of strings) and ``fleet`` (a path or None)."""
-    function = click.option(
-        "--fleet",
-        type=click.Path(path_type=Path, dir_okay=False),
-        help="A fleet file (its schema: `k8sha schema fleet`).",
-    )(function)
-    return click.option(
-        "--cluster",
-        multiple=True,
-        metavar="NAME=PROVIDER[:ARGUMENT][,key=value…]",
-        help="A cluster of the fleet, such as east=local,members=3 or prod=context:prod-eu. Repeatable.",
-    )(function)
-
-
-def exceptions[F: Callable[..., Any]](function: F) -> F:
-    """Adds ``--exceptions``, as ``exceptions`` (a path or None)."""
-    return click.option(
-        "--exceptions",
-        type=click.Path(path_type=Path, dir_okay=False),
-        help=f"The file of accepted findings (default: {EXCEPTIONS}, if it exists; see `k8sha accept`).",
-    )(function)
-
-
-def exports[F: Callable[..., Any]](function: F) -> F:
-    """Adds ``--sarif``, ``--junit``, ``--openreports`` and ``--dot``, whose values are paths or None."""
-    file = click.Path(path_type=Path, dir_okay=False)
-    function = click.option(
-        "--dot", type=file, help="Write the dependency map to this file for Graphviz."
-    )(function)
-    function = click.option(
-        "--openreports", type=file, help="Write the results to this file as OpenReports."
-    )(function)
-    function = click.option(
-        "--junit", type=file, help="Write the results to this file as JUnit XML."
-    )(function)
-    return click.option(
-        "--sarif", type=file, help="Write the findings to this file as SARIF 2.1.0."
-    )(function)
-
-
-def results[F: Callable[..., Any]](function: F) -> F:
-    """Adds the options for the report, the exports, the exit code and the output of a run."""
-    decorators: list[Callable[[F], F]] = [
-        click.option(
-            "--out",
-            type=click.Path(path_type=Path, file_okay=False),
-            default=OUT,
-            show_default=True,
-            help="The folder for the record and the report.",
-        ),
-        click.option(
-            "--compare",
-            type=click.Path(path_type=Path),
-            metavar="EARLIER",
-            help="The record of an earlier run, or its folder, to compare with in the report.",
-        ),
-        exceptions,
-        exports,
-        click.option(
-            "--fail-on",
-            type=click.Choice(FAIL_ON),
-            default="any",
-            show_default=True,
-            help="What causes exit code 1: findings that are not in the earlier record, problems but not suggestions,"
-            " findings of a severity, or any. Without --compare, the earlier record is the last complete one in the"
-            " --out folder.",
-        ),
-        click.option(
-            "-v",
-            "--verbose",
-            is_flag=True,
-            help="Show each failure in pytest's own output as well.",
-        ),
-        click.option(
-            "--details", is_flag=True, help="Print the result in full, instead of on one screen."
-        ),
-        as_json,
-    ]
-    for decorator in reversed(decorators):
-        function = decorator(function)
-    return function
-
-
-def _names(
-    _ctx: click.Context, _param: click.Parameter, values: tuple[str, ...]
-) -> tuple[str, ...]:
+def names(_ctx: click.Context, _param: click.Parameter, values: tuple[str, ...]) -> tuple[str, ...]:
     """Splits the comma-separated values of an option, and rejects an empty one."""
     # An unset variable in `--team "$TEAM"` must not select every team.
     if any(not split([value]) for value in values):
@@ -192,46 +110,16 @@ def _names(
     return tuple(split(values))
 
 
-def teams[F: Callable[..., Any]](function: F) -> F:
-    """Adds ``--team`` and ``--namespace``, as ``team`` and ``namespace``: tuples for
-    `results.ownership.teams.select`."""
-    function = click.option(
-        "--namespace",
-        multiple=True,
-        metavar="NAME[,NAME]",
-        callback=_names,
-        help="Only this namespace, and what affects the whole cluster. Repeatable.",
-    )(function)
-    return click.option(
-        "--team",
-        multiple=True,
-        metavar="NAME[,NAME]",
-        callback=_names,
-        help="Only what this team owns, and what affects the whole cluster. Repeatable.",
-    )(function)
-
-
 def _label_keys(
     ctx: click.Context, param: click.Parameter, values: tuple[str, ...]
 ) -> tuple[str, ...]:
     from pytest_k8sha.core.model import LABEL_KEY
 
-    keys = _names(ctx, param, values)
+    keys = names(ctx, param, values)
     for key in keys:
         if not LABEL_KEY.fullmatch(key):
             raise click.BadParameter(f"{key!r} is not a label key, such as example.com/team")
     return keys
-
-
-def team_label[F: Callable[..., Any]](function: F) -> F:
-    """Adds ``--team-label``, as ``team_label`` (a tuple of label keys)."""
-    return click.option(
-        "--team-label",
-        multiple=True,
-        metavar="KEY[,KEY]",
-        callback=_label_keys,
-        help="The label that names the team of an object or namespace (default: team, owner or similar). Repeatable.",
-    )(function)
 
 
 def _registries(
@@ -239,7 +127,110 @@ def _registries(
 ) -> tuple[str, ...]:
     from pytest_k8sha.core.network.registry_hosts import registries
 
-    return registries(_names(ctx, param, values))
+    return registries(names(ctx, param, values))
+
+
+as_json = click.option(
+    "--json",
+    "as_json",
+    is_flag=True,
+    is_eager=True,
+    callback=_remember(JSON),
+    help="Print JSON, and nothing else, to the standard output.",
+)
+contexts = together(
+    repeatable("--context", "contexts", metavar="NAME", help="A context of the kubeconfig."),
+    click.option(
+        "--kubeconfig",
+        type=EXISTING_FILE,
+        help="The kubeconfig (default: KUBECONFIG, then ~/.kube/config).",
+    ),
+)
+clusters = together(
+    repeatable(
+        "--cluster",
+        metavar="NAME=PROVIDER[:ARGUMENT][,key=value…]",
+        help="A cluster of the fleet, such as east=local,members=3 or prod=context:prod-eu.",
+    ),
+    click.option("--fleet", type=FILE, help="A fleet file (its schema: `k8sha schema fleet`)."),
+)
+standby = repeatable(
+    "--standby",
+    metavar="NAME[=PRIMARY]",
+    help="This cluster takes over the workloads of the other one if that is lost.",
+)
+check_registry = repeatable(
+    "--check-registry",
+    metavar="HOST",
+    callback=_registries,
+    help="Ask this registry whether the running images still exist; `all` asks every registry.",
+)
+teams = together(
+    repeatable(
+        "--team",
+        metavar="NAME[,NAME]",
+        callback=names,
+        help="Only what this team owns, and what affects the whole cluster.",
+    ),
+    repeatable(
+        "--namespace",
+        metavar="NAME[,NAME]",
+        callback=names,
+        help="Only this namespace, and what affects the whole cluster.",
+    ),
+)
+team_label = repeatable(
+    "--team-label",
+    metavar="KEY[,KEY]",
+    callback=_label_keys,
+    help="The label that names the team of an object or namespace (default: team, owner or similar).",
+)
+exceptions = click.option(
+    "--exceptions",
+    type=FILE,
+    help=f"The file of accepted findings (default: {EXCEPTIONS}, if it exists; see `k8sha accept`).",
+)
+exports = together(
+    click.option("--sarif", type=FILE, help="Write the findings to this file as SARIF 2.1.0."),
+    click.option("--junit", type=FILE, help="Write the results to this file as JUnit XML."),
+    click.option("--openreports", type=FILE, help="Write the results to this file as OpenReports."),
+    click.option("--dot", type=FILE, help="Write the dependency map to this file for Graphviz."),
+)
+details = click.option(
+    "--details", is_flag=True, help="Print the result in full, instead of on one screen."
+)
+results = together(
+    click.option(
+        "--out",
+        type=FOLDER,
+        default=OUT,
+        show_default=True,
+        help="The folder for the record and the report.",
+    ),
+    click.option(
+        "--compare",
+        type=PATH,
+        metavar="EARLIER",
+        help="The record of an earlier run, or its folder, to compare with in the report.",
+    ),
+    exceptions,
+    exports,
+    click.option(
+        "--fail-on",
+        type=click.Choice(FAIL_ON),
+        default="any",
+        show_default=True,
+        help="What causes exit code 1: findings that are not in the earlier record, problems but not suggestions,"
+        " findings of a severity, or any. Without --compare, the earlier record is the last complete one in the"
+        " --out folder.",
+    ),
+    click.option(
+        "-v", "--verbose", is_flag=True, help="Show each failure in pytest's own output as well."
+    ),
+    details,
+    as_json,
+)
+"""The options for the report, the exports, the exit code and the output of a run."""
 
 
 def api_only[F: Callable[..., Any]](function: F) -> F:
@@ -260,31 +251,9 @@ def api_only[F: Callable[..., Any]](function: F) -> F:
     )(cast("F", command))
 
 
-def skip[F: Callable[..., Any]](note: str = "") -> Callable[[F], F]:
-    """Returns the decorator that adds ``--skip``, as ``skip`` (a tuple). ``note`` is a sentence for its help."""
-    text = " ".join(filter(None, ["A check to skip.", note, "Repeatable."]))
-    return click.option("--skip", multiple=True, metavar="ID[,ID]", help=text)
-
-
-def standby[F: Callable[..., Any]](function: F) -> F:
-    """Adds ``--standby``, as ``standby`` (a tuple)."""
-    return click.option(
-        "--standby",
-        multiple=True,
-        metavar="NAME[=PRIMARY]",
-        help="This cluster takes over the workloads of the other one if that is lost. Repeatable.",
-    )(function)
-
-
-def check_registry[F: Callable[..., Any]](function: F) -> F:
-    """Adds ``--check-registry``, as ``check_registry`` (a tuple of hosts)."""
-    return click.option(
-        "--check-registry",
-        multiple=True,
-        metavar="HOST",
-        callback=_registries,
-        help="Ask this registry whether the running images still exist; `all` asks every registry. Repeatable.",
-    )(function)
+def skip(note: str = "") -> Decorator:
+    """Returns ``--skip``. ``note`` is a sentence for its help."""
+    return repeatable("--skip", metavar="ID[,ID]", help=f"A check to skip. {note}".rstrip())
 
 
 def split(values: Iterable[str]) -> list[str]:
@@ -296,8 +265,8 @@ def suites(values: Iterable[str]) -> list[str]:
     """Returns the bundled suites that ``--suite`` names, or all of them. Raises `UsageError`."""
     from pytest_k8sha.core.catalogue.declaration import SUITES
 
-    names = split(values)
-    for name in names:
+    chosen = split(values)
+    for name in chosen:
         if name not in SUITES.values():
             raise UsageError("unknown suite", value=name, allowed=SUITES.values())
-    return names or list(SUITES.values())
+    return chosen or list(SUITES.values())

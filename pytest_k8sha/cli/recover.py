@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from typing import TYPE_CHECKING
 
 import click
@@ -14,10 +15,9 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.base import Progress
 
 
-@click.command("recover")
+@click.command("recover", cls=options.Command)
 @click.option("--dry-run", is_flag=True, help="Only list what would be removed.")
 @options.as_json
-@options.debug
 def recover(*, dry_run: bool, as_json: bool) -> None:
     """Remove what killed runs left behind: clusters, processes, objects on clusters and temporary files.
 
@@ -53,7 +53,7 @@ def recover(*, dry_run: bool, as_json: bool) -> None:
         _show(runs, dry_run=dry_run)
 
     if remains:
-        click.get_current_context().exit(3)
+        sys.exit(3)
 
 
 def _recover_drills(progress: Progress, *, dry_run: bool) -> list[Recovered]:

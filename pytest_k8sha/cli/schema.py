@@ -51,9 +51,8 @@ _MODELS = {
 """The model of each file type whose schema needs no changes. Only the requested one is imported."""
 
 
-@click.command("schema")
+@click.command("schema", cls=options.Command)
 @click.argument("kind", type=click.Choice(list(KINDS)))
-@options.debug
 def schema(kind: str) -> None:
     """Print the JSON Schema (draft 2020-12) of a file type."""
     console.dump(of(kind))
@@ -64,8 +63,12 @@ def of(kind: str) -> dict[str, Any]:
     if kind in _MODELS:
         module, _, name = _MODELS[kind].partition(":")
         model_schema = getattr(import_module(module), name).model_json_schema()
+    elif kind == "fleet":
+        model_schema = _fleet()
+    elif kind == "drill":
+        model_schema = _drill()
     else:
-        model_schema = _composed(kind)
+        model_schema = _provider(kind)
     return {
         "$schema": "https://json-schema.org/draft/2020-12/schema",
         **model_schema,
@@ -73,60 +76,41 @@ def of(kind: str) -> dict[str, Any]:
     }
 
 
-def _composed(kind: str) -> dict[str, Any]:
-    """Returns a schema that depends on the installed providers: of a fleet, a drill, or a provider's options."""
-    if kind == "fleet":
-        return _fleet()
-    if kind == "drill":
-        return _drill()
-    return _provider(kind)
-
-
 def _fleet() -> dict[str, Any]:
-    """Returns the fleet schema, in which each provider allows only its own keys."""
+    """Returns the fleet schema, in which each provider and each tenancy model allows only its own keys."""
     from pytest_k8sha.clusters.providers.registry import Registry
     from pytest_k8sha.clusters.spec import FleetSpec
+    from pytest_k8sha.models.tenants.tenancy_models.registry import Models
 
     schema = FleetSpec.model_json_schema()
-    order = schema["$defs"]["ClusterSpec"]
-    default = order["properties"]["provider"]["default"]
-    registry = Registry()
-    order["allOf"] = []
-    for name in registry.names:
-        provider_schema = _provider(name)
-        schema["$defs"] |= provider_schema.get("$defs", {})
-        is_named: dict[str, Any] = {"properties": {"provider": {"const": name}}}
-        if name != default:
-            is_named["required"] = ["provider"]
+    definitions = schema["$defs"]
+    providers = {name: _provider(name) for name in Registry().names}
+    default = definitions["ClusterSpec"]["properties"]["provider"]["default"]
+    _restrict(definitions, "ClusterSpec", "provider", providers, default)
 
-        order["allOf"].append(
-            {"if": is_named, "then": {"properties": provider_schema["properties"]}}
-        )
-
-    order["properties"]["provider"]["enum"] = registry.names
-    # Unlike additionalProperties, unevaluatedProperties also sees the keys that allOf allows.
-    order.pop("additionalProperties", None)
-    order["unevaluatedProperties"] = False
-    _models(schema["$defs"])
+    models = Models()
+    keys = {name: models.get(name).options.model_json_schema() for name in models.names}
+    _restrict(definitions, "TenantSpec", "model", keys)
     return schema
 
 
-def _models(definitions: dict[str, Any]) -> None:
-    """Restricts a tenant's keys to those of its tenancy model."""
-    from pytest_k8sha.models.tenants.tenancy_models.registry import Models
-
-    models = Models()
-    order = definitions["TenantSpec"]
+def _restrict(
+    definitions: dict[str, Any], spec: str, key: str, schemas: dict[str, Any], default: str = ""
+) -> None:
+    """Lets a spec have only the further keys of the schema that its ``key`` names."""
+    order = definitions[spec]
     order["allOf"] = []
-    for name in models.names:
-        model_schema = models.get(name).options.model_json_schema()
-        definitions |= model_schema.get("$defs", {})
-        is_named = {"properties": {"model": {"const": name}}, "required": ["model"]}
+    for name, schema in schemas.items():
+        definitions |= schema.get("$defs", {})
+        is_named: dict[str, Any] = {"properties": {key: {"const": name}}}
+        if name != default:
+            is_named["required"] = [key]
         order["allOf"].append(
-            {"if": is_named, "then": {"properties": model_schema.get("properties", {})}}
+            {"if": is_named, "then": {"properties": schema.get("properties", {})}}
         )
 
-    order["properties"]["model"]["enum"] = models.names
+    order["properties"][key]["enum"] = list(schemas)
+    # Unlike additionalProperties, unevaluatedProperties also sees the keys that allOf allows.
     order.pop("additionalProperties", None)
     order["unevaluatedProperties"] = False
 

@@ -31,11 +31,15 @@ def demo_fleet() -> Path:
     return bundled("fixtures", "fleets", "demo.yaml")
 
 
-def read_fleet(cluster: tuple[str, ...], fleet: Path | None, registry: Registry) -> FleetSpec:
+def read_fleet(
+    cluster: tuple[str, ...], fleet: Path | None, registry: Registry | None = None
+) -> FleetSpec:
     """Returns the fleet that the options describe, or the demo fleet. Raises `UsageError` and `FileProblems`."""
     from pytest_k8sha.clusters import spec
+    from pytest_k8sha.clusters.providers.registry import Registry
     from pytest_k8sha.models.tenants.tenancy_models.registry import Models
 
+    registry = registry or Registry()
     if cluster and fleet:
         raise UsageError("--cluster and --fleet are mutually exclusive")
     if cluster:

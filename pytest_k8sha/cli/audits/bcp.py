@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections import Counter
 from collections.abc import Sequence
 from pathlib import Path
@@ -10,6 +11,7 @@ from typing import TYPE_CHECKING
 import click
 
 from pytest_k8sha.cli import console, options
+from pytest_k8sha.cli.results import recorded_run
 from pytest_k8sha.core import clock, files
 from pytest_k8sha.core.errors import FileProblem, write_errors
 from pytest_k8sha.core.exit_codes import NOTHING_EVALUATED
@@ -25,7 +27,7 @@ if TYPE_CHECKING:
 _MAX_HEADS = 3
 """How many heads of indexes a notification carries. More would not fit into a chat message."""
 
-_paths = click.argument("paths", nargs=-1, metavar="[FILE]…", type=click.Path(path_type=Path))
+_paths = click.argument("paths", nargs=-1, metavar="[FILE]…", type=options.PATH)
 _today = click.option(
     "--on",
     "today",
@@ -33,11 +35,10 @@ _today = click.option(
     metavar="DATE",
     help="Evaluate the files as of this day, such as 2024-03-31 (default: today).",
 )
-_records = click.option(
+_records = options.repeatable(
     "--records",
-    multiple=True,
-    type=click.Path(path_type=Path),
-    help="A record, or a folder with records at any depth (default: k8sha-out). Repeatable.",
+    type=options.PATH,
+    help="A record, or a folder with records at any depth (default: k8sha-out).",
 )
 _year = click.option(
     "--year",
@@ -63,17 +64,16 @@ def _load(
 
 def _history(records: Sequence[Path], day: date, checks: set[str]) -> History:
     """Reads the history of drills and checks, and warns about damaged records."""
-    from pytest_k8sha.cli.results import damaged_records
     from pytest_k8sha.drills.continuity import history
 
     loaded = history.load(records, day, checks)
-    damaged_records.warn(loaded.records)
+    recorded_run.warn_of_damage(loaded.records)
     for path, reason in loaded.unreadable.items():
         console.note(one_line(f"warning: {path} is not used: {reason}"))
     return loaded
 
 
-@click.group("bcp")
+@click.group("bcp", cls=options.Group)
 def bcp() -> None:
     """Validate business continuity files, and generate the plan and the runbooks."""
 
@@ -86,10 +86,7 @@ def bcp() -> None:
     "--fix", is_flag=True, help="Write the computed values into the `metrics` of the improvements."
 )
 @options.as_json
-@options.debug
-@click.pass_context
 def check(
-    ctx: click.Context,
     paths: tuple[Path, ...],
     *,
     today: datetime | None,
@@ -151,14 +148,13 @@ def check(
             )
 
     if is_empty:
-        ctx.exit(NOTHING_EVALUATED)
-    ctx.exit(1 if findings else 0)
+        sys.exit(NOTHING_EVALUATED)
+    sys.exit(1 if findings else 0)
 
 
 @bcp.command("update")
 @_paths
 @_records
-@options.debug
 def update(paths: tuple[Path, ...], *, records: tuple[Path, ...]) -> None:
     """Open an improvement for each finding of a drill, and close those whose drill or check has passed.
 
@@ -180,7 +176,7 @@ def update(paths: tuple[Path, ...], *, records: tuple[Path, ...]) -> None:
 @_year
 @click.option(
     "--out",
-    type=click.Path(path_type=Path, file_okay=False),
+    type=options.FOLDER,
     default="k8sha-out/bcp",
     show_default=True,
     help="The folder for the pages.",
@@ -188,7 +184,6 @@ def update(paths: tuple[Path, ...], *, records: tuple[Path, ...]) -> None:
 @click.option(
     "--pdf", is_flag=True, help="Also print all pages into plan.pdf; needs Chromium or Chrome."
 )
-@options.debug
 def render(
     paths: tuple[Path, ...],
     *,
@@ -221,27 +216,19 @@ def render(
             console.note(f"note: {path} was not regenerated, and may be out of date")
 
 
-@click.command("calendar")
+@click.command("calendar", cls=options.Command)
 @_paths
 @_today
 @_records
 @_year
-@click.option(
-    "--ics",
-    type=click.Path(path_type=Path, dir_okay=False),
-    help="Also write the drills as iCalendar.",
-)
-@click.option(
+@click.option("--ics", type=options.FILE, help="Also write the drills as iCalendar.")
+@options.repeatable(
     "--notify",
-    multiple=True,
     metavar="RECEIVER",
-    help="Send overdue items to a URL, env:NAME or file:PATH, such as env:K8SHA_NOTIFY. Repeatable.",
+    help="Send overdue items to a URL, env:NAME or file:PATH, such as env:K8SHA_NOTIFY.",
 )
 @options.as_json
-@options.debug
-@click.pass_context
 def calendar(
-    ctx: click.Context,
     paths: tuple[Path, ...],
     *,
     today: datetime | None,
@@ -282,8 +269,7 @@ def calendar(
         )
     else:
         _show(entries, opened, day, year)
-        for line in late_improvements:
-            console.say(line)
+        console.say_all(late_improvements)
 
     if overdue:
         title = f"k8sha: overdue drills: {len(late_drills)}, overdue improvements: {len(late_improvements)}"
@@ -291,9 +277,9 @@ def calendar(
         heads = [index.head.model_dump() for index in history.index.indexes[:_MAX_HEADS]]
         for outcome in delivery.send(recipients, delivery.with_index(notification, *heads)):
             console.note(str(outcome))
-        ctx.exit(1)
+        sys.exit(1)
 
-    ctx.exit(0 if entries else NOTHING_EVALUATED)
+    sys.exit(0 if entries else NOTHING_EVALUATED)
 
 
 def _overdue(subject: str, due: date | None, owner: str) -> str:

@@ -30,7 +30,7 @@ _MAX_LINES = 20
 controls_option = click.option(
     "--controls",
     "controls_file",
-    type=click.Path(path_type=Path),
+    type=options.PATH,
     metavar="FILE",
     help="Your mapping of drills to controls; `k8sha evidence controls` prints the default.",
 )
@@ -48,13 +48,13 @@ def require_extra() -> None:
         raise EnvironmentFailure(f"evidence packs need {', '.join(missing)}", remedy=remedy)
 
 
-@click.group("evidence")
+@click.group("evidence", cls=options.Group)
 def evidence() -> None:
     """Create signed evidence for an auditor. `k8sha verify` checks it."""
 
 
 @evidence.command("pack")
-@click.argument("source", type=click.Path(path_type=Path), metavar="FOLDER")
+@click.argument("source", type=options.PATH, metavar="FOLDER")
 @click.option(
     "--key",
     required=True,
@@ -65,7 +65,7 @@ def evidence() -> None:
 @click.option(
     "-o",
     "--out",
-    type=click.Path(path_type=Path),
+    type=options.PATH,
     metavar="FILE",
     help="The archive. Default: evidence.tar.gz, evidence-withheld.tar.gz or evidence-PERIOD.tar.gz in FOLDER.",
 )
@@ -74,34 +74,27 @@ def evidence() -> None:
     metavar="YEAR|FROM..TO",
     help="Pack the drills and nights of a period, such as 2026 or 2025-10-01..2026-09-30.",
 )
-@click.option(
+@options.repeatable(
     "--records",
-    multiple=True,
     metavar="FOLDER|s3://BUCKET/PREFIX",
-    help="With --period: a store of nightly runs, or another folder of drills. Repeatable.",
+    help="With --period: a store of nightly runs, or another folder of drills.",
 )
-@click.option(
+@options.repeatable(
     "--plan",
-    multiple=True,
-    type=click.Path(path_type=Path),
+    type=options.PATH,
     metavar="FILE",
-    help="With --period: a continuity file, or their folder (default: the current folder). Repeatable.",
+    help="With --period: a continuity file, or their folder (default: the current folder).",
 )
 @click.option("--tsa", metavar="URL", help="An RFC 3161 authority that time-stamps the signature.")
 @click.option(
     "--withhold", is_flag=True, help="Replace personal names and addresses with pseudonyms."
 )
-@click.option(
-    "--withhold-text",
-    "texts",
-    multiple=True,
-    metavar="TEXT",
-    help="Also replace TEXT; implies --withhold. Repeatable.",
+@options.repeatable(
+    "--withhold-text", "texts", metavar="TEXT", help="Also replace TEXT; implies --withhold."
 )
 @click.option("--no-pdf", is_flag=True, help="Pack the report as HTML only; needs no Chromium.")
 @controls_option
 @options.as_json
-@options.debug
 def pack(
     source: Path,
     *,
@@ -297,7 +290,6 @@ def _show(packed: Pack, fingerprint: str) -> None:
 
 
 @evidence.command("controls")
-@options.debug
 def print_controls() -> None:
     """Print the mapping of drills to controls, for a compliance owner to confirm."""
     from pytest_k8sha.drills import controls

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from dataclasses import asdict
 from pathlib import Path
 from typing import Any
@@ -14,11 +15,10 @@ from pytest_k8sha.core.text import listed
 
 MAX_PROBLEMS = 30
 """The maximum number of problems that are printed. ``--json`` lists all."""
-_PATH = click.Path(path_type=Path)
 
 
-@click.command("verify")
-@click.argument("record", type=_PATH, metavar="RECORD|PACK")
+@click.command("verify", cls=options.Command)
+@click.argument("record", type=options.PATH, metavar="RECORD|PACK")
 @click.option(
     "--head",
     metavar="HEX",
@@ -29,25 +29,25 @@ _PATH = click.Path(path_type=Path)
 )
 @click.option(
     "--key",
-    type=_PATH,
+    type=options.PATH,
     metavar="FILE",
     help="For a pack: the public key, as the signer gave it to you.",
 )
 @click.option(
     "--tsa-ca",
-    type=_PATH,
+    type=options.PATH,
     metavar="FILE",
     help="For a pack: the time stamp authority's root certificate.",
 )
 @click.option(
     "--earlier",
-    type=_PATH,
+    type=options.PATH,
     metavar="PACK",
     help="For the pack of a period: check that it continues the indexes of this earlier pack.",
 )
 @click.option(
     "--original",
-    type=_PATH,
+    type=options.PATH,
     metavar="FOLDER",
     help="For a pack: check that it comes from this run.",
 )
@@ -59,7 +59,6 @@ _PATH = click.Path(path_type=Path)
     help="With --original: as when it was packed.",
 )
 @options.as_json
-@options.debug
 def verify(
     record: Path,
     *,
@@ -121,7 +120,7 @@ def verify(
         _show(subject, outcome["problems"], outcome["notes"])
 
     if outcome["problems"]:
-        click.get_current_context().exit(1)
+        sys.exit(1)
 
 
 def _verify_record(path: Path, head: str | None, length: int | None) -> dict[str, Any]:

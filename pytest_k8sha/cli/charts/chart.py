@@ -26,7 +26,7 @@ from pytest_k8sha.systems.helm.releases import downloads, folders
 DEFAULT_CLUSTER = "charts=local,nodes=5,cpu=32,memory=128Gi,audit=none"
 
 
-@click.command("chart")
+@click.command("chart", cls=options.Command)
 @click.argument("charts", nargs=-1, metavar="[CHART]...")
 @click.option(
     "--from",
@@ -54,30 +54,21 @@ DEFAULT_CLUSTER = "charts=local,nodes=5,cpu=32,memory=128Gi,audit=none"
     metavar="FILE",
     help="Test with this values file (default: each `ci/*values.yaml`). Repeatable; each file is tested separately.",
 )
-@click.option(
+@options.repeatable(
     "--from-values",
-    multiple=True,
     metavar="FILE",
-    help="A values file for the previous version, instead of --values. Repeatable.",
+    help="A values file for the previous version, instead of --values.",
 )
-@click.option(
-    "--set",
-    "set_values",
-    multiple=True,
-    metavar="KEY=VALUE",
-    help="Set a value for both versions. Repeatable.",
+@options.repeatable(
+    "--set", "set_values", metavar="KEY=VALUE", help="Set a value for both versions."
 )
-@click.option(
-    "--set-string",
-    multiple=True,
-    metavar="KEY=VALUE",
-    help="Like --set, but the value is always a string. Repeatable.",
+@options.repeatable(
+    "--set-string", metavar="KEY=VALUE", help="Like --set, but the value is always a string."
 )
-@click.option(
+@options.repeatable(
     "--from-set",
-    multiple=True,
     metavar="KEY=VALUE",
-    help="Set a value for the previous version, instead of all --set and --set-string. Repeatable.",
+    help="Set a value for the previous version, instead of all --set and --set-string.",
 )
 @click.option(
     "--release",
@@ -85,12 +76,11 @@ DEFAULT_CLUSTER = "charts=local,nodes=5,cpu=32,memory=128Gi,audit=none"
     metavar="NAME",
     help="The name of the release (default: that of the chart).",
 )
-@click.option(
+@options.repeatable(
     "--apply",
     "manifests",
-    multiple=True,
     metavar="FILE",
-    help="Manifests that the release needs or manages, such as a Secret. Repeatable.",
+    help="Manifests that the release needs or manages, such as a Secret.",
 )
 @click.option(
     "--timeout",
@@ -108,7 +98,6 @@ DEFAULT_CLUSTER = "charts=local,nodes=5,cpu=32,memory=128Gi,audit=none"
 @options.skip()
 @options.clusters
 @options.results
-@options.debug
 def chart(
     *,
     charts: tuple[str, ...],
@@ -189,14 +178,12 @@ def chart(
 
 def _request(run_options: dict[str, Any], errors: InputErrors) -> RunRequest:
     """Returns the run, and adds the errors that it would report only after those of the charts are corrected."""
-    from pytest_k8sha.clusters.providers.registry import Registry
-
     request = RunRequest(**run_options)
     if not request.cluster and not request.fleet:
         request = replace(request, cluster=(DEFAULT_CLUSTER,))
 
     with errors.collect():
-        inputs.read_fleet(request.cluster, request.fleet, Registry())
+        inputs.read_fleet(request.cluster, request.fleet)
     with errors.collect():
         inputs.read_exceptions(request.exceptions)
     return request

@@ -31,7 +31,7 @@ rounds. If the patches together leave no room for another workload, the less urg
 """
 
 
-@click.command("check", epilog=_EPILOG)
+@click.command("check", cls=options.Command, epilog=_EPILOG)
 @options.contexts
 @options.clusters
 @options.standby
@@ -51,7 +51,6 @@ rounds. If the patches together leave no room for another workload, the less urg
 @options.check_registry
 @options.api_only
 @options.results
-@options.debug
 def check(
     *,
     contexts: tuple[str, ...],

@@ -32,7 +32,7 @@ def _format(ctx: click.Context, _: click.Parameter, value: str) -> str:
     return value
 
 
-@click.command("lint")
+@click.command("lint", cls=options.Command)
 @click.argument(
     "paths",
     nargs=-1,
@@ -68,7 +68,7 @@ def _format(ctx: click.Context, _: click.Parameter, value: str) -> str:
 )
 @click.option(
     "--baseline",
-    type=click.Path(path_type=Path, dir_okay=False),
+    type=options.FILE,
     help="Fail only on findings that are not in this file, which --format json wrote.",
 )
 @click.option(
@@ -77,10 +77,7 @@ def _format(ctx: click.Context, _: click.Parameter, value: str) -> str:
     help="Fail only on findings that this Git revision does not have.",
 )
 @options.exceptions
-@options.debug
-@click.pass_context
 def lint(
-    ctx: click.Context,
     paths: tuple[Path, ...],
     *,
     format_: str,
@@ -156,7 +153,7 @@ def lint(
         # Otherwise the collector scans all documents once, just before the command ends.
         gc.freeze()
 
-    ctx.exit(result.exit_code)
+    sys.exit(result.exit_code)
 
 
 def _read_rules(exceptions: Path | None) -> list[Rule]:

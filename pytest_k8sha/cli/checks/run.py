@@ -16,7 +16,7 @@ IMPACTS = ("observe", "rehearse", "exercise", "disrupt")
 _PYTEST_ARGS = "k8sha.pytest"
 
 
-class WithRest(click.Command):
+class WithRest(options.Command):
     """A command that stores the arguments after ``--`` in the context, under `_PYTEST_ARGS`."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
@@ -52,10 +52,8 @@ row to an API group, or eight to the server, none is sent there for a minute.
 @click.command("run", epilog=_EPILOG, cls=WithRest, options_metavar="[OPTIONS]")
 @click.argument("what", nargs=-1, metavar="[SUITE|CHECK|PATH]… [-- PYTEST ARGUMENTS]")
 @options.clusters
-@click.option("--suite", multiple=True, metavar="NAME[,NAME]", help="A bundled suite. Repeatable.")
-@click.option(
-    "--check", multiple=True, metavar="ID[,ID]", help="A check, such as TEN-ACC-004. Repeatable."
-)
+@options.repeatable("--suite", metavar="NAME[,NAME]", help="A bundled suite.")
+@options.repeatable("--check", metavar="ID[,ID]", help="A check, such as TEN-ACC-004.")
 @options.skip()
 @options.teams
 @options.team_label
@@ -77,7 +75,6 @@ row to an API group, or eight to the server, none is sent there for a minute.
 @options.check_registry
 @options.api_only
 @options.results
-@options.debug
 def run(
     what: tuple[str, ...],
     *,

@@ -69,8 +69,7 @@ class _Output:
             self._arguments(),
             show_commands=False,
         )
-        for line in overview.list_lines():
-            console.say(line)
+        console.say_all(overview.list_lines())
 
         self._listed = outcome.model
 
@@ -82,8 +81,7 @@ class _Output:
             notes=[_KEPT_NOTE] if self._request.keep else [],
             listed=self._listed,
         )
-        for line in lines:
-            console.say(line)
+        console.say_all(lines)
 
     def _arguments(self) -> str:
         """Returns what selects this run in other commands."""

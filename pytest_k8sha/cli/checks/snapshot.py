@@ -9,7 +9,6 @@ import click
 
 from pytest_k8sha.cli import console, options
 from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
-from pytest_k8sha.core.settings import Settings
 
 _EPILOG = """
 Format version 1 is JSON Lines in UTF-8, with file mode 0600. The first line has `format`, `formatVersion`,
@@ -26,7 +25,7 @@ down. If the API server fails or rejects the login, no file is written, and the 
 """
 
 
-@click.command("snapshot", epilog=_EPILOG)
+@click.command("snapshot", cls=options.Command, epilog=_EPILOG)
 @click.option(
     "--cluster",
     required=True,
@@ -34,30 +33,26 @@ down. If the API server fails or rejects the login, no file is written, and the 
     metavar="NAME=context:CONTEXT",
     help="The cluster to read.",
 )
-@click.argument("file", type=click.Path(path_type=Path, dir_okay=False))
-@options.debug
+@click.argument("file", type=options.FILE)
 def snapshot(*, cluster: tuple[str, ...], file: Path) -> None:
     """Save the objects of a cluster to FILE, without secret values. The cluster is only read.
 
     Use the file with `k8sha whatif --snapshot FILE` or `--cluster NAME=twin,snapshot=FILE`. Only you can read it: it
     contains names, labels, images, addresses and permissions.
     """
-    from pytest_k8sha.cli.existing_clusters import opened
+    from pytest_k8sha.cli import existing_clusters
     from pytest_k8sha.clusters.providers.registry import Registry
     from pytest_k8sha.clusters.providers.twin import gaps, reader, snapshot_file
     from pytest_k8sha.clusters.spec import from_options
-    from pytest_k8sha.core import temporary
 
     if len(cluster) > 1:
         raise UsageError(
             "a snapshot holds one cluster", remedy="run the command once for each cluster"
         )
 
-    registry = Registry()
-    ((name, order),) = from_options(cluster, registry).clusters.items()
+    ((name, order),) = from_options(cluster, Registry()).clusters.items()
     _check_destination(file)
-    with temporary.folder() as private, console.working(f"reading {name}"):
-        source = opened(Settings.from_environment(), registry, name, order, private)
+    with console.working(f"reading {name}"), existing_clusters.find(name, order) as source:
         if source is None:
             raise UsageError(
                 "no kept cluster has this name", value=name, remedy=f"use {name}=context:CONTEXT"
@@ -76,8 +71,7 @@ def snapshot(*, cluster: tuple[str, ...], file: Path) -> None:
     console.say(
         f"Saved {count} objects to {file} (nodes: {len(content['nodes'])}, pods: {len(content['pods'])})."
     )
-    for gap in gaps.gaps(content):
-        console.say(gap)
+    console.say_all(gaps.gaps(content))
 
 
 def _check_destination(file: Path) -> None:

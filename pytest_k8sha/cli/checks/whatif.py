@@ -29,7 +29,6 @@ MARKDOWN = "whatif.md"
 _MARKDOWN_ROWS = 400
 """With 100 columns, this fits a comment on GitHub, which can have 65,536 characters."""
 _GROUP = re.compile(r"[a-z0-9.-]+")
-_MANIFESTS = click.Path(path_type=Path, exists=True)
 
 
 _EPILOG = """
@@ -54,41 +53,40 @@ server's metrics report them; or labels that were set by hand outside a known no
 """
 
 
-@click.command("whatif", epilog=_EPILOG)
+@click.command("whatif", cls=options.Command, epilog=_EPILOG)
 @options.clusters
 @options.standby
 @click.option(
     "--snapshot",
-    type=click.Path(path_type=Path, exists=True, dir_okay=False),
+    type=options.EXISTING_FILE,
     help="A file that `k8sha snapshot` wrote, instead of a cluster.",
 )
-@click.option(
+@options.repeatable(
     "--lose",
-    multiple=True,
     metavar="SELECTOR",
-    help="Lose these nodes, such as zone=eu-1a, or with `cluster` the whole cluster. Repeatable.",
+    help="Lose these nodes, such as zone=eu-1a, or with `cluster` the whole cluster.",
+)
+@options.repeatable("--drain", metavar="SELECTOR", help="Drain these nodes, such as pool=blue.")
+@click.option(
+    "--change",
+    type=options.EXISTING_PATH,
+    metavar="DIR",
+    help="Apply these rendered manifests, with pruning.",
 )
 @click.option(
-    "--drain",
-    multiple=True,
-    metavar="SELECTOR",
-    help="Drain these nodes, such as pool=blue. Repeatable.",
-)
-@click.option(
-    "--change", type=_MANIFESTS, metavar="DIR", help="Apply these rendered manifests, with pruning."
-)
-@click.option(
-    "--base", type=_MANIFESTS, metavar="DIR", help="The rendered manifests before --change."
+    "--base",
+    type=options.EXISTING_PATH,
+    metavar="DIR",
+    help="The rendered manifests before --change.",
 )
 @click.option(
     "--upgrade", metavar="VERSION", help="Check an upgrade to this minor version, such as 1.36."
 )
-@click.option(
+@options.repeatable(
     "--dependencies",
-    multiple=True,
-    type=click.Path(path_type=Path, exists=True),
+    type=options.EXISTING_PATH,
     metavar="RUN",
-    help="The record of a fault search, or its folder, which says which calls are optional. Repeatable.",
+    help="The record of a fault search, or its folder, which says which calls are optional.",
 )
 @options.skip()
 @options.teams
@@ -96,7 +94,6 @@ server's metrics report them; or labels that were set by hand outside a known no
 @options.check_registry
 @options.api_only
 @options.results
-@options.debug
 def whatif(
     *,
     snapshot: Path | None,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -11,7 +12,7 @@ from pytest_k8sha.cli import console, options
 from pytest_k8sha.cli.drills.drill_new import new
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated, UsageError
 from pytest_k8sha.core.exit_codes import INTERRUPTED
-from pytest_k8sha.core.settings import Settings, bundled
+from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.text import one_line
 from pytest_k8sha.runs.inputs import read_fleet
 
@@ -20,14 +21,13 @@ if TYPE_CHECKING:
     from pytest_k8sha.drills.spec import DrillStep, Location
 
 
-@click.group("drill", commands=[new])
+@click.group("drill", cls=options.Group, commands=[new])
 def drill() -> None:
     """Check and run disaster drills (*.drill.yaml)."""
 
 
 def _load(file: Path, cluster: tuple[str, ...], fleet: Path | None) -> Drill:
     """Loads a drill from a file or by its bundled name. The clusters of the options replace those of the drill."""
-    from pytest_k8sha.clusters.providers.registry import Registry
     from pytest_k8sha.drills import files
 
     if not file.exists():
@@ -43,7 +43,7 @@ def _load(file: Path, cluster: tuple[str, ...], fleet: Path | None) -> Drill:
 
     spec = None
     if cluster or fleet:
-        spec = read_fleet(cluster, fleet and fleet.absolute(), Registry())
+        spec = read_fleet(cluster, fleet and fleet.absolute())
 
     loaded = files.load(file, spec.clusters if spec else None)
     loaded.fleet_override = fleet
@@ -51,10 +51,9 @@ def _load(file: Path, cluster: tuple[str, ...], fleet: Path | None) -> Drill:
 
 
 @drill.command("check")
-@click.argument("file", type=click.Path(path_type=Path, dir_okay=False))
+@click.argument("file", type=options.FILE)
 @options.clusters
 @options.as_json
-@options.debug
 def check(file: Path, cluster: tuple[str, ...], fleet: Path | None, *, as_json: bool) -> None:
     """Validate a drill, and show its duration and its targets. Nothing is changed.
 
@@ -136,23 +135,17 @@ def _action(loaded: Drill, location: Location, step: DrillStep) -> str:
 
 def _preflight(loaded: Drill) -> dict[Location, str]:
     """Returns the targets of the experiments on existing clusters. Raises `UsageError` with all preflight failures."""
-    from pytest_k8sha.cli.existing_clusters import opened
-    from pytest_k8sha.clusters.providers.registry import Registry
-    from pytest_k8sha.clusters.provisioner import ClusterProvisioner
+    from pytest_k8sha.cli import existing_clusters
     from pytest_k8sha.clusters.spec import FleetSpec
-    from pytest_k8sha.core import temporary
     from pytest_k8sha.drills.spec import step_id, walk
     from pytest_k8sha.experiments.faults.engines.registry import engine_for
     from pytest_k8sha.experiments.faults.experiment import Experiment
 
-    settings = Settings.from_environment()
-    registry = Registry()
     targets = {}
     refusals = []
-    provisioner = ClusterProvisioner(settings, registry, console.note)
-    with temporary.folder() as private:
-        for name, order in loaded.clusters.items():
-            cluster = opened(settings, registry, name, order, private)
+    provisioner = existing_clusters.provisioner(console.note)
+    for name, order in loaded.clusters.items():
+        with existing_clusters.find(name, order) as cluster:
             spec = FleetSpec(clusters={name: order})
             if not cluster or not provisioner.alive(cluster.state) or provisioner.unlike(spec):
                 continue
@@ -187,11 +180,11 @@ def _preflight(loaded: Drill) -> dict[Location, str]:
 
 
 @drill.command("run")
-@click.argument("file", type=click.Path(path_type=Path, dir_okay=False))
+@click.argument("file", type=options.FILE)
 @options.clusters
 @click.option(
     "--out",
-    type=click.Path(path_type=Path, file_okay=False),
+    type=options.FOLDER,
     default="k8sha-out",
     show_default=True,
     help="Each run gets a folder in OUT/drills, with its record and report.",
@@ -202,7 +195,6 @@ def _preflight(loaded: Drill) -> dict[Location, str]:
     help="Roll back the killed run of this drill, and continue its record.",
 )
 @options.as_json
-@options.debug
 def run(
     file: Path,
     cluster: tuple[str, ...],
@@ -241,8 +233,7 @@ def run(
             }
         )
     else:
-        for line in result_lines(loaded, result, folder):
-            console.say(line)
+        console.say_all(result_lines(loaded, result, folder))
 
     code = int(result.verdict is not Verdict.PASSED)
     if isinstance(runner.error, K8shaError) and not isinstance(runner.error, Inconclusive):
@@ -250,7 +241,7 @@ def run(
 
     if code and runner.interrupted.is_set():
         code = INTERRUPTED
-    click.get_current_context().exit(code)
+    sys.exit(code)
 
 
 @drill.command("answer")
@@ -259,15 +250,13 @@ def run(
 @click.option(
     "--step", default="", metavar="[DRILL/]ID", help="The step, if several questions are open."
 )
-@click.option(
+@options.repeatable(
     "--finding",
     "findings",
     nargs=3,
-    multiple=True,
     metavar="TEXT OWNER DUE",
-    help="Something that must change, who is responsible, and by when (YYYY-MM-DD). Repeatable.",
+    help="Something that must change, who is responsible, and by when (YYYY-MM-DD).",
 )
-@options.debug
 def answer(
     text: str | None, name: str, step: str, findings: tuple[tuple[str, str, str], ...] = ()
 ) -> None:

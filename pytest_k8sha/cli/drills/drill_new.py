@@ -61,8 +61,8 @@ def _ask_for_witness(operator: str, approver: str) -> str:
         return ""  # the piped answers have ended
 
 
-@click.command("new")
-@click.argument("file", required=False, type=click.Path(path_type=Path, dir_okay=False))
+@click.command("new", cls=options.Command)
+@click.argument("file", required=False, type=options.FILE)
 @click.option(
     "--scenario",
     prompt="What happens",
@@ -89,10 +89,9 @@ def _ask_for_witness(operator: str, approver: str) -> str:
 )
 @click.option(
     "--improvements",
-    type=click.Path(path_type=Path, dir_okay=False),
+    type=options.FILE,
     help="The file to which findings are added. Default: improvements.yaml next to the BIA, or in this folder.",
 )
-@options.debug
 def new(
     file: Path | None,
     scenario: str,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from pathlib import Path
 
 import click
@@ -11,13 +12,13 @@ from pytest_k8sha.cli.experiments import chaos_run
 from pytest_k8sha.core.errors import UsageError
 
 
-@click.group("chaos")
+@click.group("chaos", cls=options.Group, commands=[chaos_run.run])
 def chaos() -> None:
     """Lint and run chaos experiments."""
 
 
 @chaos.command("lint")
-@click.argument("paths", nargs=-1, required=True, metavar="FILE…", type=click.Path(path_type=Path))
+@click.argument("paths", nargs=-1, required=True, metavar="FILE…", type=options.PATH)
 @click.option(
     "--sarif", is_flag=True, help="Print SARIF 2.1.0, and nothing else, to the standard output."
 )
@@ -25,14 +26,11 @@ def chaos() -> None:
 @click.option("--strict", is_flag=True, help="Treat every warning as an error.")
 @click.option(
     "--schemas",
-    type=click.Path(path_type=Path, exists=True, file_okay=False),
+    type=options.EXISTING_FOLDER,
     help="A folder with the CRDs of Chaos Mesh, to check fields against instead of the bundled schemas.",
 )
 @options.as_json
-@options.debug
-@click.pass_context
 def lint(
-    ctx: click.Context,
     paths: tuple[Path, ...],
     *,
     sarif: bool,
@@ -68,16 +66,14 @@ def lint(
     elif as_json:
         console.dump(output.as_dict(result, fixed))
     else:
-        for line in output.text(result, fixed):
-            console.say(line)
+        console.say_all(output.text(result, fixed))
 
-    ctx.exit(result.exit_code)
+    sys.exit(result.exit_code)
 
 
 @chaos.command("rules")
 @click.option("--markdown", is_flag=True, help="Print the documentation of the rules.")
 @options.as_json
-@options.debug
 def rules(*, markdown: bool, as_json: bool) -> None:
     """List every rule of the linter."""
     from pytest_k8sha.lint.chaos import linter
@@ -103,6 +99,3 @@ def rules(*, markdown: bool, as_json: bool) -> None:
         rows.append([rule.id, rule.severity, rule.title, fixable])
     console.table(["id", "severity", "problem", "--fix"], rows)
     console.say(f"{len(all_rules)} rules")
-
-
-chaos.add_command(chaos_run.run)

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -11,21 +13,16 @@ import click
 
 from pytest_k8sha.cli import console, options
 from pytest_k8sha.core.errors import EnvironmentFailure, K8shaError, UsageError
-from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.runs import inputs
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.runtime.signals import Interruption
     from pytest_k8sha.core.safety.journal import Journal
-    from pytest_k8sha.core.verdicts.judge import Judge
-    from pytest_k8sha.experiments.faults.abort import Abort, ManualAbort
-    from pytest_k8sha.experiments.faults.spec import ExperimentSpec
-    from pytest_k8sha.experiments.probes.availability import Probe
 
 
-@click.command("run")
-@click.argument("paths", nargs=-1, required=True, metavar="FILE…", type=click.Path(path_type=Path))
+@click.command("run", cls=options.Command)
+@click.argument("paths", nargs=-1, required=True, metavar="FILE…", type=options.PATH)
 @options.clusters
 @click.option(
     "--probe",
@@ -55,10 +52,7 @@ if TYPE_CHECKING:
     "--control", is_flag=True, help="First probe the service without a fault, and compare."
 )
 @options.as_json
-@options.debug
-@click.pass_context
 def run(
-    ctx: click.Context,
     paths: tuple[Path, ...],
     cluster: tuple[str, ...],
     fleet: Path | None,
@@ -84,6 +78,8 @@ def run(
     from pytest_k8sha.experiments.faults import files
     from pytest_k8sha.experiments.faults.abort import Abort, ManualAbort
     from pytest_k8sha.experiments.faults.experiment import NotRecovered
+    from pytest_k8sha.experiments.faults.runner import Trial
+    from pytest_k8sha.experiments.probes.availability import availability
 
     experiments = files.load(paths)
     abort = Abort.parse(abort_if) if abort_if else None
@@ -91,8 +87,9 @@ def run(
         raise UsageError(
             "--objective, --abort-if and --control need a probe", remedy="give --probe URL"
         )
+    probe_of = partial(availability, rate=rate, timeout=timeout, objective=objective)
     if url:
-        _probe(url, rate, timeout, objective)  # validate before a cluster is created
+        probe_of(url)  # validate before a cluster is created
     if abort:
         abort.fit(rate)
     if not cluster and fleet is None:
@@ -105,16 +102,22 @@ def run(
     error: K8shaError | None = None
     with (
         Interruption() as interruption,
-        _cluster(cluster, fleet, interruption) as (target_cluster, journal),
+        _cluster(cluster, fleet, interruption) as (target, journal),
     ):
         with ExitStack() as stack:
-            probe = (
-                stack.enter_context(_probe(url, rate, timeout, objective, journal)) if url else None
-            )
+            probe = stack.enter_context(probe_of(url, journal=journal)) if url else None
             try:
-                data = _run(
-                    target_cluster, experiments, abort, manual_abort, probe, judge, control=control
-                )
+                with chaos_view.View(target.name, experiments, probe, manual_abort) as view:
+                    trial = Trial(
+                        target,
+                        experiments,
+                        abort,
+                        manual_abort=manual_abort.look,
+                        on_phase=view.tell,
+                    )
+                    comparison = trial.judged(probe, judge, compare=control, say=view.say)
+                if comparison:
+                    data["comparison"] = comparison
             except NotRecovered as stopped:
                 error = stopped
             except UsageError, EnvironmentFailure:
@@ -138,28 +141,7 @@ def run(
         else:
             _show(summary)
 
-    ctx.exit(0 if verdict is Verdict.PASSED else 1)
-
-
-def _run(
-    cluster: Cluster,
-    orders: list[ExperimentSpec],
-    abort: Abort | None,
-    manual_abort: ManualAbort,
-    probe: Probe | None,
-    judge: Judge,
-    *,
-    control: bool,
-) -> dict[str, Any]:
-    """Runs the experiments under the live view. Returns the comparison with the control phase, if there was one."""
-    from pytest_k8sha.cli.experiments.chaos_view import View
-    from pytest_k8sha.experiments.faults.runner import Trial
-
-    with View(cluster.name, orders, probe, manual_abort) as view:
-        trial = Trial(cluster, orders, abort, manual_abort=manual_abort.look, on_phase=view.tell)
-        comparison = trial.judged(probe, judge, compare=control, say=view.say)
-
-    return {"comparison": comparison} if comparison else {}
+    sys.exit(0 if verdict is Verdict.PASSED else 1)
 
 
 def _note(text: str) -> None:
@@ -168,35 +150,26 @@ def _note(text: str) -> None:
         console.note(text)
 
 
-def _probe(
-    url: str, rate: float, timeout: float, objective: str | None, journal: Journal | None = None
-) -> Probe:
-    from pytest_k8sha.experiments.probes.availability import availability
-
-    return availability(url, rate=rate, timeout=timeout, objective=objective, journal=journal)
-
-
 @contextmanager
 def _cluster(
     cluster: tuple[str, ...], fleet: Path | None, interruption: Interruption
 ) -> Iterator[tuple[Cluster, Journal]]:
     """Opens the single given cluster in a run of its own, and deletes the run's objects afterwards."""
     from pytest_k8sha.api.fleet import Fleet
+    from pytest_k8sha.cli import existing_clusters
     from pytest_k8sha.clusters.cleanup.recover import sweep
-    from pytest_k8sha.clusters.providers.registry import Registry
-    from pytest_k8sha.clusters.provisioner import ClusterProvisioner
     from pytest_k8sha.clusters.run import RunFolder
     from pytest_k8sha.experiments.undo_handlers import WAYS
 
-    settings = Settings.from_environment()
-    registry = Registry()
+    provisioner = existing_clusters.provisioner(_note)
+    settings = provisioner.settings
+    registry = provisioner.registry
     spec = inputs.read_fleet(cluster, fleet, registry)
     if len(spec.clusters) != 1:
         raise UsageError(
             "an experiment runs on exactly one cluster", value=", ".join(spec.clusters)
         )
 
-    provisioner = ClusterProvisioner(settings, registry, _note)
     folder = RunFolder.create(settings)
     remains: list[str] = []
     try:

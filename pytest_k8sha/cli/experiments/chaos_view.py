@@ -14,8 +14,6 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.runtime import descriptors
 
 if TYPE_CHECKING:
-    from types import TracebackType
-
     from rich.console import RenderableType
 
     from pytest_k8sha.experiments.faults.abort import ManualAbort
@@ -65,12 +63,7 @@ class View:
             self._stack = stack.pop_all()
         return self
 
-    def __exit__(
-        self,
-        kind: type[BaseException] | None,
-        error: BaseException | None,
-        tb: TracebackType | None,
-    ) -> None:
+    def __exit__(self, *_: object) -> None:
         self._stack.close()
 
     def say(self, text: str) -> None:

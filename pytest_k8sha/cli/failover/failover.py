@@ -13,14 +13,13 @@ from pytest_k8sha.cli import console, options
 from pytest_k8sha.cli.failover import reference_mechanism
 from pytest_k8sha.core.errors import ImpactRefused, UsageError
 from pytest_k8sha.core.model import Impact
-from pytest_k8sha.core.settings import Settings
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.base import ClusterState
     from pytest_k8sha.experiments.failover.mechanisms.base import Mechanism
     from pytest_k8sha.experiments.failover.plan import Plan
 
-PLAN = click.argument("plan", type=click.Path(path_type=Path, dir_okay=False))
+PLAN = click.argument("plan", type=options.FILE)
 CLUSTER = click.option(
     "--cluster",
     default="",
@@ -30,7 +29,9 @@ CLUSTER = click.option(
 )
 
 
-@click.group("failover", commands=[reference_mechanism.gate, reference_mechanism.example])
+@click.group(
+    "failover", cls=options.Group, commands=[reference_mechanism.gate, reference_mechanism.example]
+)
 def failover() -> None:
     """Move a service from one cluster to another.
 
@@ -42,7 +43,6 @@ def failover() -> None:
 @PLAN
 @CLUSTER
 @options.as_json
-@options.debug
 def status(plan: Path, cluster: str, *, as_json: bool) -> None:
     """Show which member is active, according to the mechanism of a PLAN."""
     with _mechanism(plan, cluster, Impact.OBSERVE) as (_, how):
@@ -61,7 +61,6 @@ def status(plan: Path, cluster: str, *, as_json: bool) -> None:
 @PLAN
 @CLUSTER
 @click.argument("member")
-@options.debug
 def switch(plan: Path, member: str, cluster: str) -> None:
     """Move the service to MEMBER."""
     _send_command(
@@ -73,7 +72,6 @@ def switch(plan: Path, member: str, cluster: str) -> None:
 @PLAN
 @CLUSTER
 @click.argument("member")
-@options.debug
 def drain(plan: Path, member: str, cluster: str) -> None:
     """Move the service away from MEMBER."""
     _send_command(
@@ -84,7 +82,6 @@ def drain(plan: Path, member: str, cluster: str) -> None:
 @failover.command("failback")
 @PLAN
 @CLUSTER
-@options.debug
 def failback(plan: Path, cluster: str) -> None:
     """Move the service back to the member with the highest priority."""
     _send_command(
@@ -95,7 +92,7 @@ def failback(plan: Path, cluster: str) -> None:
 @contextmanager
 def _mechanism(plan: Path, cluster: str, ceiling: Impact) -> Iterator[tuple[Plan, Mechanism]]:
     """Yields a plan and its mechanism, with access to the cluster whose object the mechanism patches."""
-    from pytest_k8sha.cli.production.fleet import opened
+    from pytest_k8sha.cli.existing_clusters import opened
     from pytest_k8sha.experiments.failover import plan as plans
     from pytest_k8sha.experiments.failover.mechanisms.factory import mechanism
 
@@ -105,7 +102,7 @@ def _mechanism(plan: Path, cluster: str, ceiling: Impact) -> Iterator[tuple[Plan
 
     patch = failover_plan.mechanism.object
     states = _mechanism_cluster(patch.cluster, cluster) if patch else {}
-    with opened(states, ceiling=ceiling) as clusters:
+    with opened(states, ceiling) as clusters:
         yield failover_plan, mechanism(failover_plan, plan.absolute().parent, clusters)
 
 
@@ -128,14 +125,14 @@ def _check_ceiling(cluster: str, impact: Impact) -> None:
 
 def _mechanism_cluster(name: str, cluster: str) -> dict[str, ClusterState]:
     """Returns the cluster that holds the mechanism's object, by name. Empty if the plan names no such cluster."""
+    from pytest_k8sha.cli import existing_clusters
     from pytest_k8sha.clusters import spec
     from pytest_k8sha.clusters.providers.base import ClusterState
     from pytest_k8sha.clusters.providers.registry import Registry
-    from pytest_k8sha.clusters.provisioner import ClusterProvisioner
 
     registry = Registry()
     if not cluster:
-        kept = ClusterProvisioner(Settings.from_environment(), registry, lambda _: None).kept()
+        kept = existing_clusters.provisioner().kept()
         return {name: kept[name]} if name in kept else {}
 
     order = spec.from_options([cluster], registry).clusters.get(name)

@@ -13,17 +13,16 @@ from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
 from pytest_k8sha.core.runtime.signals import Interruption
 
 
-@click.command("gate")
-@click.argument("plan", type=click.Path(path_type=Path, dir_okay=False))
+@click.command("gate", cls=options.Command)
+@click.argument("plan", type=options.FILE)
 @click.option(
     "--config", is_flag=True, help="Only print the HAProxy configuration, for your own instance."
 )
 @click.option(
     "--state",
-    type=click.Path(path_type=Path, file_okay=False),
+    type=options.FOLDER,
     help="The folder for state that outlives this process (default: PLAN.state).",
 )
-@options.debug
 def gate(plan: Path, *, config: bool, state: Path | None) -> None:
     """Run the reference mechanism of a PLAN until interrupted: health checks, failover and fencing with HAProxy."""
     from pytest_k8sha.experiments.failover import plan as plans
@@ -57,30 +56,26 @@ def gate(plan: Path, *, config: bool, state: Path | None) -> None:
             gatekeeper.run(stopped)
 
 
-@click.command("example")
+@click.command("example", cls=options.Command)
 @click.option(
     "--out",
-    type=click.Path(path_type=Path, file_okay=False),
+    type=options.FOLDER,
     default=Path("k8sha-example"),
     show_default=True,
     help="The folder of the plan and of the logs.",
 )
-@options.debug
 def example(*, out: Path) -> None:
     """Run an example service in the two clusters that `k8sha up` keeps, behind the reference mechanism, until
     interrupted. Writes its failover plan."""
     from contextlib import ExitStack
 
-    from pytest_k8sha.clusters.providers.registry import Registry
-    from pytest_k8sha.clusters.provisioner import ClusterProvisioner
+    from pytest_k8sha.cli import existing_clusters
     from pytest_k8sha.clusters.run import RunFolder
-    from pytest_k8sha.core.settings import Settings
     from pytest_k8sha.extension import Cluster
     from pytest_k8sha.systems.haproxy.example.environment import ExampleEnvironment
 
-    settings = Settings.from_environment()
-    registry = Registry()
-    kept = ClusterProvisioner(settings, registry, lambda _: None).kept()
+    provisioner = existing_clusters.provisioner()
+    kept = provisioner.kept()
     if len(kept) != 2:
         remedy = "k8sha up --cluster east=local --cluster west=local"
         raise UsageError(
@@ -90,12 +85,12 @@ def example(*, out: Path) -> None:
         )
 
     stopped = threading.Event()
-    folder = RunFolder.create(settings)
+    folder = RunFolder.create(provisioner.settings)
     try:
         clusters = {
             name: Cluster(
                 state,
-                registry.get(state.provider),
+                provisioner.registry.get(state.provider),
                 run=folder.run,
                 private=folder.private,
                 journal=folder.journal,

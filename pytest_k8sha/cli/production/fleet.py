@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager
+import sys
+from collections.abc import Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -11,16 +11,13 @@ import click
 
 from pytest_k8sha.cli import console, options
 from pytest_k8sha.core.errors import UsageError
-from pytest_k8sha.core.settings import Settings
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.clusters.providers.base import ClusterState
-    from pytest_k8sha.core.model import Impact
     from pytest_k8sha.models.fleet.overview import Overview
 
 
-@click.group("fleet")
+@click.group("fleet", cls=options.Group)
 def fleet() -> None:
     """Compare many clusters."""
 
@@ -36,10 +33,7 @@ def fleet() -> None:
     help="Timeout per cluster (s).",
 )
 @options.as_json
-@options.debug
-@click.pass_context
 def status(
-    ctx: click.Context,
     contexts: tuple[str, ...],
     kubeconfig: Path | None,
     *,
@@ -53,6 +47,7 @@ def status(
     Without options: the clusters that `k8sha up` keeps. Exit code 1 when a cluster has a problem, or when its health or
     its nodes cannot be read.
     """
+    from pytest_k8sha.cli.existing_clusters import opened
     from pytest_k8sha.core.model import Verdict
     from pytest_k8sha.models.fleet import overview
 
@@ -64,7 +59,7 @@ def status(
     else:
         show(result)
 
-    ctx.exit(0 if result.verdict is Verdict.PASSED else 1)
+    sys.exit(0 if result.verdict is Verdict.PASSED else 1)
 
 
 @fleet.command("drift")
@@ -83,12 +78,11 @@ def status(
     help="A kind to compare, such as apps/v1/Deployment or v1/Service. Repeatable (default: workloads, ConfigMaps,"
     " Services, Ingresses, policies, quotas and roles outside system namespaces).",
 )
-@click.option(
+@options.repeatable(
     "--override",
     "overrides",
-    multiple=True,
     metavar="KIND[/NAMESPACE/NAME]:PATH",
-    help="An intended difference, such as Deployment.apps/shop/web:spec.replicas. Repeatable.",
+    help="An intended difference, such as Deployment.apps/shop/web:spec.replicas.",
 )
 @click.option(
     "--timeout",
@@ -98,10 +92,7 @@ def status(
     help="Total timeout, in seconds.",
 )
 @options.as_json
-@options.debug
-@click.pass_context
 def drift(
-    ctx: click.Context,
     contexts: tuple[str, ...],
     kubeconfig: Path | None,
     namespace: str,
@@ -116,6 +107,7 @@ def drift(
     Fields that the API server sets are ignored, and so is the order of lists where it has no meaning. Values are not
     shown. The output says what was not compared. Exit code 1 when something differs.
     """
+    from pytest_k8sha.cli.existing_clusters import opened
     from pytest_k8sha.models.fleet import drift as drifts
     from pytest_k8sha.models.fleet import drift_scope
 
@@ -177,33 +169,7 @@ def drift(
         read = ", ".join(f"{count} in {name}" for name, count in counts.items())
         console.say(f"{len(differences)} differences; objects compared: {read}")
 
-    ctx.exit(1 if differences else 0)
-
-
-@contextmanager
-def opened(
-    states: Mapping[str, ClusterState], *, ceiling: Impact | None = None
-) -> Iterator[dict[str, Cluster]]:
-    """Opens the clusters read-only, unless ``ceiling`` allows more."""
-    from pytest_k8sha.api.cluster import Cluster
-    from pytest_k8sha.clusters.providers.registry import Registry
-    from pytest_k8sha.core import temporary
-    from pytest_k8sha.core.model import Impact, Run
-
-    registry = Registry()
-    run = Run(id="look", owner="look", expires=0)
-    impact_ceiling = ceiling or Impact.OBSERVE
-    with temporary.folder() as private:
-        yield {
-            name: Cluster(
-                state,
-                registry.get(state.provider),
-                run=run,
-                private=private,
-                ceiling=impact_ceiling,
-            )
-            for name, state in states.items()
-        }
+    sys.exit(1 if differences else 0)
 
 
 def show(result: Overview) -> None:
@@ -246,10 +212,9 @@ def _states(
     contexts: tuple[str, ...], file: Path | None, *, all_contexts: bool
 ) -> dict[str, ClusterState]:
     """Returns the clusters to read. An unknown context is included, so that it is reported with the others."""
+    from pytest_k8sha.cli import existing_clusters
     from pytest_k8sha.clusters.kube import kubeconfig
     from pytest_k8sha.clusters.providers.base import ClusterState
-    from pytest_k8sha.clusters.providers.registry import Registry
-    from pytest_k8sha.clusters.provisioner import ClusterProvisioner
 
     if contexts and all_contexts:
         raise UsageError("--context and --all-contexts are mutually exclusive")
@@ -262,10 +227,9 @@ def _states(
         )
 
     if names:
-        common: dict[str, Any] = {"provider": "context", "place": "", "kubeconfig": str(file or "")}
-        return {name: ClusterState(name=name, context=name, **common) for name in names}
+        return {name: ClusterState(name, "context", "", str(file or ""), name) for name in names}
 
-    kept = ClusterProvisioner(Settings.from_environment(), Registry(), lambda _: None).kept()
+    kept = existing_clusters.provisioner().kept()
     if not kept:
         remedy = "give --context or --all-contexts, or create clusters with `k8sha up`"
         raise UsageError("there is no cluster to read", remedy=remedy)

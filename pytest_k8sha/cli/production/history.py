@@ -44,16 +44,15 @@ fault hits another workload; and a restore, except of a StatefulSet.
 """
 
 
-@click.command("history", epilog=_EPILOG, context_settings={"show_default": True})
-@click.argument("records", nargs=-1, metavar="[FOLDER|RECORD|s3://BUCKET/PREFIX]…")
-@click.option(
-    "--team", multiple=True, metavar="NAME[,NAME]", help="Show only this team. Repeatable."
+@click.command(
+    "history", cls=options.Command, epilog=_EPILOG, context_settings={"show_default": True}
 )
-@click.option(
-    "--namespace",
-    multiple=True,
-    metavar="NAME[,NAME]",
-    help="Show only this namespace. Repeatable.",
+@click.argument("records", nargs=-1, metavar="[FOLDER|RECORD|s3://BUCKET/PREFIX]…")
+@options.repeatable(
+    "--team", metavar="NAME[,NAME]", callback=options.names, help="Show only this team."
+)
+@options.repeatable(
+    "--namespace", metavar="NAME[,NAME]", callback=options.names, help="Show only this namespace."
 )
 @options.exceptions
 @click.option(
@@ -66,7 +65,7 @@ fault hits another workload; and a restore, except of a StatefulSet.
 @click.option(
     "-o",
     "--out",
-    type=click.Path(path_type=Path, file_okay=False),
+    type=options.FOLDER,
     default=Path("k8sha-history"),
     help="The folder for history.html.",
 )
@@ -76,7 +75,6 @@ fault hits another workload; and a restore, except of a StatefulSet.
     help="Print every list and the table of service by fault, not one screen.",
 )
 @options.as_json
-@options.debug
 def history(
     records: tuple[str, ...],
     *,
@@ -97,19 +95,13 @@ def history(
     from pytest_k8sha.nightly.history import json_export, page, terminal
     from pytest_k8sha.nightly.history.build import build
 
-    # An unset variable, as in `--team "$TEAM"`, must not select every team.
-    if not all(options.split([value]) for value in (*team, *namespace)):
-        raise UsageError(
-            "a value of --team or --namespace is empty", remedy="give a name, or omit the option"
-        )
-
     rules = inputs.read_exceptions(exceptions)
     locations = records or [name for name in (STORE, TRIALS) if Path(name).exists()] or [STORE]
     with temporary.folder() as folder:
         result = build(
             _sources(tuple(locations), folder),
-            teams=options.split(team),
-            namespaces=options.split(namespace),
+            teams=team,
+            namespaces=namespace,
             exceptions=rules,
             expiry_days=expires_within,
         )

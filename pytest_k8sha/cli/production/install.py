@@ -14,7 +14,6 @@ from pytest_k8sha.cli.production.rbac import secrets_option
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.runs import inputs
 
-FILE = click.Path(path_type=Path, dir_okay=False, exists=True)
 IMAGE = f"localhost/k8sha:{__version__}"
 """It includes a host, so that no node pulls it from a public registry."""
 
@@ -51,29 +50,23 @@ prefix and Pushgateway job (--push URL/metrics/job/NAME). These figures are unte
     help="A dedicated namespace; it enforces Pod Security `restricted`.",
 )
 @click.option("--cluster-name", default="prod", help="The cluster's name in findings.")
-@click.option(
-    "--suite",
-    multiple=True,
-    metavar="NAME[,NAME]",
-    help="A bundled suite (default: all). Repeatable.",
-)
+@options.repeatable("--suite", metavar="NAME[,NAME]", help="A bundled suite (default: all).")
 @click.option(
     "--tenants",
-    type=FILE,
+    type=options.EXISTING_FILE,
     help="A mapping file. The job may impersonate its personas, and no other.",
 )
-@click.option("--exceptions", type=FILE, help="The file of accepted findings.")
+@click.option("--exceptions", type=options.EXISTING_FILE, help="The file of accepted findings.")
 @click.option(
     "--fleet",
-    type=FILE,
+    type=options.EXISTING_FILE,
     help="Check this fleet with the kubeconfig in the Secret NAME-kubeconfig instead.",
 )
-@click.option(
+@options.repeatable(
     "--file",
     "further_files",
-    type=FILE,
-    multiple=True,
-    help="A file without credentials for the job's folder. Repeatable.",
+    type=options.EXISTING_FILE,
+    help="A file without credentials for the job's folder.",
 )
 @click.option(
     "--bucket", metavar="s3://BUCKET/PREFIX", help="Keep the records there instead of on a volume."
@@ -102,7 +95,6 @@ prefix and Pushgateway job (--push URL/metrics/job/NAME). These figures are unte
     help="Print the namespace and the volume claim instead. Deleting them deletes the records.",
 )
 @secrets_option
-@options.debug
 def install(
     *,
     schedule: str,

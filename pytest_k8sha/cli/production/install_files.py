@@ -6,7 +6,6 @@ import re
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
-from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.core import commands, temporary, text_files, yaml_io
 from pytest_k8sha.core.errors import FileProblems, UsageError
 from pytest_k8sha.core.safety import written_credentials
@@ -114,7 +113,7 @@ def _validate(files: Mapping[str, str]) -> None:
             if TENANTS in files:
                 mapping.read_file(Path(folder, TENANTS), load_kubeconfigs=False)
             if FLEET in files:
-                clusters = inputs.read_fleet((), Path(folder, FLEET), Registry()).clusters
+                clusters = inputs.read_fleet((), Path(folder, FLEET)).clusters
         except FileProblems as error:
             remedy = (
                 "the job has one folder: refer to other files by their names, "

@@ -67,7 +67,7 @@ _INDEX_ROWS = 1
 )
 @click.option(
     "--out",
-    type=click.Path(path_type=Path, file_okay=False),
+    type=options.FOLDER,
     default=Path("k8sha-nightly"),
     help="The folder for this night's records, index.html, findings.sarif, junit.xml and k8sha.prom.",
 )
@@ -78,12 +78,7 @@ _INDEX_ROWS = 1
     default="new",
     help="What causes exit code 1. With problems, a new suggestion also sends no notification.",
 )
-@click.option(
-    "--notify",
-    multiple=True,
-    metavar="RECEIVER",
-    help="A receiver (default: K8SHA_NOTIFY). Repeatable.",
-)
+@options.repeatable("--notify", metavar="RECEIVER", help="A receiver (default: K8SHA_NOTIFY).")
 @click.option(
     "--link", metavar="URL", help="The link in a notification; {night} stands for the night's name."
 )
@@ -94,11 +89,10 @@ _INDEX_ROWS = 1
     is_flag=True,
     help="Also store a report for each team, as teams/TEAM/index.html.",
 )
-@click.option(
+@options.repeatable(
     "--notify-team",
-    multiple=True,
     metavar="TEAM=RECEIVER",
-    help="A receiver that gets only the new problems of this team. Repeatable.",
+    help="A receiver that gets only the new problems of this team.",
 )
 @click.option(
     "--team-link", metavar="URL", help="The link in a team's notification, with {night} and {team}."
@@ -134,7 +128,6 @@ _INDEX_ROWS = 1
 @click.option(
     "--details", is_flag=True, help="Print every new problem in full, instead of one screen."
 )
-@options.debug
 def nightly(
     selection: tuple[str, ...],
     *,
@@ -179,7 +172,6 @@ def nightly(
     Exit code: 0 nothing new, 1 a new finding, or a check or cluster without a result (see --fail-on), 2 usage, 3 the
     records, the index, the reports, a notification or the metrics could not be delivered.
     """
-    from pytest_k8sha.cli.results import damaged_records
     from pytest_k8sha.core.catalogue.system_checks import built_in_ids
     from pytest_k8sha.core.network import http_request
     from pytest_k8sha.core.notifications.delivery import index_line
@@ -268,7 +260,7 @@ def nightly(
         outcome = NightOutcome.of(tonight, paths, accepted, Selection.of(team, namespace))
         outcome.level = fail_on
         outcome.errors = failures.errors
-        damaged_records.warn(outcome.model.digests)
+        recorded_run.warn_of_damage(outcome.model.digests)
         with failures.collected():
             _write_reports(outcome, folder, team_pages=team_pages)
 
@@ -433,8 +425,7 @@ def _show(outcome: NightOutcome, out: Path, arguments: str, *, details: bool) ->
     else:
         lines = message.screen(outcome, arguments, report, ROWS - OTHER_ROWS - _INDEX_ROWS)
 
-    for line in lines:
-        console.say(line)
+    console.say_all(lines)
 
 
 def _notify(outcome: NightOutcome, receivers: Sequence[Receiver], link: str) -> bool:

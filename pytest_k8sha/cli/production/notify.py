@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import sys
+
 import click
 
 from pytest_k8sha.cli import console, options
@@ -14,11 +16,9 @@ password only over TLS. A webhook gets the JSON keys event, title, text, link, d
 """
 
 
-@click.command("notify", epilog=_EPILOG)
+@click.command("notify", cls=options.Command, epilog=_EPILOG)
 @click.argument("references", nargs=-1, metavar="[RECEIVER]…")
-@options.debug
-@click.pass_context
-def notify(ctx: click.Context, references: tuple[str, ...]) -> None:
+def notify(references: tuple[str, ...]) -> None:
     """Send a test message to notification receivers.
 
     A RECEIVER is a URL, env:NAME or file:PATH (default: those of K8SHA_NOTIFY). Exit code 3 when a receiver did not
@@ -40,4 +40,4 @@ def notify(ctx: click.Context, references: tuple[str, ...]) -> None:
     for delivery in deliveries:
         console.say(str(delivery))
 
-    ctx.exit(EnvironmentFailure.exit_code if any(delivery.error for delivery in deliveries) else 0)
+    sys.exit(EnvironmentFailure.exit_code if any(delivery.error for delivery in deliveries) else 0)

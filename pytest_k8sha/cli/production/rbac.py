@@ -38,7 +38,7 @@ checks skip namespaces with such a name, unless --namespace names them.
 """
 
 
-@click.command("rbac", epilog=_EPILOG)
+@click.command("rbac", cls=options.Command, epilog=_EPILOG)
 @click.option(
     "--first-look/--full",
     default=None,
@@ -48,7 +48,7 @@ checks skip namespaces with such a name, unless --namespace names them.
 @click.option(
     "--write-kubeconfig",
     "path",
-    type=click.Path(path_type=Path, dir_okay=False),
+    type=options.FILE,
     help="Create the role and an account in the cluster, and write a new kubeconfig that is valid for 8 hours.",
 )
 @click.option(
@@ -58,23 +58,19 @@ checks skip namespaces with such a name, unless --namespace names them.
 @click.option(
     "--impact", default="observe", show_default=True, help="The highest impact of the run's checks."
 )
-@click.option(
-    "--suite",
-    multiple=True,
-    metavar="NAME[,NAME]",
-    help="A bundled suite (default: all of them). Repeatable.",
+@options.repeatable(
+    "--suite", metavar="NAME[,NAME]", help="A bundled suite (default: all of them)."
 )
 @click.option(
     "--tenants",
-    type=click.Path(path_type=Path, dir_okay=False),
+    type=options.FILE,
     help="A mapping file: the role may impersonate the users, groups and accounts of its tenants, and no other.",
 )
-@click.option(
+@options.repeatable(
     "--api-group",
     "api_groups",
-    multiple=True,
     metavar="NAME[,NAME]",
-    help="A further API group to list, for copies, manifest backups, plans and AVL-RUN-002. Repeatable.",
+    help="A further API group to list, for copies, manifest backups, plans and AVL-RUN-002.",
 )
 @click.option(
     "--name",
@@ -84,7 +80,6 @@ checks skip namespaces with such a name, unless --namespace names them.
 )
 @secrets_option
 @options.as_json
-@options.debug
 def rbac(
     impact: str,
     suite: tuple[str, ...],

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -10,33 +11,26 @@ import click
 
 from pytest_k8sha.cli import console, options
 from pytest_k8sha.cli.production.tenants_find import find
-from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import UsageError
-from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.core.text import csv_cell
 from pytest_k8sha.runs import inputs
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
-    from pytest_k8sha.clusters.providers.registry import Registry
     from pytest_k8sha.clusters.spec import FleetSpec
-    from pytest_k8sha.models.tenants.resource_usage.usage import Thresholds
     from pytest_k8sha.models.tenants.tenant import Tenant
 
 
-@click.group("tenants")
+@click.group("tenants", cls=options.Group, commands=[find])
 def tenants() -> None:
     """Propose a tenant mapping, show usage and cost, and show which tenants can reach each other."""
-
-
-tenants.add_command(find)
 
 
 @tenants.command("usage")
 @options.clusters
 @click.option(
     "--prices",
-    type=click.Path(path_type=Path, dir_okay=False),
+    type=options.FILE,
     help="A price file (its schema: `k8sha schema prices`); without one, only quotas are shown.",
 )
 @click.option(
@@ -60,7 +54,6 @@ tenants.add_command(find)
     help="Print comma-separated values, and nothing else, to the standard output.",
 )
 @options.as_json
-@options.debug
 def usage(
     cluster: tuple[str, ...],
     fleet: Path | None,
@@ -78,22 +71,25 @@ def usage(
     """
     from fractions import Fraction
 
-    from pytest_k8sha.clusters.providers.registry import Registry
     from pytest_k8sha.models.tenants.resource_usage import prices as price_files
-    from pytest_k8sha.models.tenants.resource_usage.usage import Thresholds
-    from pytest_k8sha.models.tenants.tenancy_models.registry import Models
+    from pytest_k8sha.models.tenants.resource_usage.usage import Thresholds, bills, uses
 
     if as_csv and as_json:
         raise UsageError("--csv and --json are mutually exclusive")
     if warn > full:
         raise UsageError("--warn is above --full", value=f"--warn {warn:g} --full {full:g}")
 
-    registry = Registry()
-    models = Models()
-    spec = inputs.read_fleet(cluster, fleet, registry)
+    spec = inputs.read_fleet(cluster, fleet)
     price_list = price_files.read(prices) if prices else None
     limits = Thresholds(Fraction(str(warn)) / 100, Fraction(str(full)) / 100)
-    rows, costs = collect(spec, registry, models, limits, price_list)
+
+    rows: list[dict[str, Any]] = []
+    costs: list[dict[str, Any]] = []
+    for name, opened, described in _clusters_with_tenants(spec):
+        rows += [{"cluster": name, **use.row(limits)} for use in uses(opened, described)]
+        if price_list:
+            costs += [{"cluster": name, **row} for row in bills(opened, described, price_list)]
+
     if as_json:
         console.dump({"quotas": rows, "cost": costs})
     elif as_csv:
@@ -101,49 +97,27 @@ def usage(
     else:
         _show(rows, costs)
 
-    click.get_current_context().exit(int(any(row["state"] == "full" for row in rows)))
+    sys.exit(int(any(row["state"] == "full" for row in rows)))
 
 
-def collect(
-    spec: FleetSpec, registry: Registry, models: Any, limits: Thresholds, prices: Any
-) -> tuple[list[dict[str, Any]], list[dict[str, Any]]]:
-    """Returns the quota rows and the cost rows, each with its cluster. Raises `UsageError` if there is no tenant or no
-    cluster, and passes on request errors."""
-    from pytest_k8sha.models.tenants.resource_usage import usage as using
-
-    rows: list[dict[str, Any]] = []
-    costs: list[dict[str, Any]] = []
-    for name, cluster, described in _clusters_with_tenants(spec, registry, models):
-        rows += [{"cluster": name, **use.row(limits)} for use in using.uses(cluster, described)]
-        if prices:
-            costs += [{"cluster": name, **row} for row in using.bills(cluster, described, prices)]
-    return rows, costs
-
-
-def _clusters_with_tenants(
-    spec: FleetSpec, registry: Registry, models: Any
-) -> Iterator[tuple[str, Cluster, list[Tenant]]]:
+def _clusters_with_tenants(spec: FleetSpec) -> Iterator[tuple[str, Cluster, list[Tenant]]]:
     """Yields each cluster of the fleet with its tenants. Raises `UsageError` if a cluster is missing or has no
     tenant."""
-    from pytest_k8sha.cli.existing_clusters import opened
-    from pytest_k8sha.core import temporary
+    from pytest_k8sha.cli import existing_clusters
+    from pytest_k8sha.models.tenants.tenancy_models.registry import Models
 
-    with temporary.folder() as folder:
-        for name, order in spec.clusters.items():
-            if not order.tenants:
-                raise UsageError(
-                    "no tenant is declared for this cluster", value=name, remedy="use a fleet file"
-                )
+    models = Models()
+    for name, order in spec.clusters.items():
+        if not order.tenants:
+            raise UsageError(
+                "no tenant is declared for this cluster", value=name, remedy="use a fleet file"
+            )
 
-            opened_cluster = opened(Settings.from_environment(), registry, name, order, folder)
-            if opened_cluster is None:
-                remedy = commands.command("k8sha up --cluster {}=…", name)
-                raise UsageError("this cluster does not exist", value=name, remedy=remedy)
-
-            tenants = [
-                models.describe(opened_cluster, tenant) for tenant in models.prepare(order.tenants)
+        with existing_clusters.require(name, order) as cluster:
+            described = [
+                models.describe(cluster, tenant) for tenant in models.prepare(order.tenants)
             ]
-            yield name, opened_cluster, tenants
+            yield name, cluster, described
 
 
 @tenants.command("reach")
@@ -153,7 +127,6 @@ def _clusters_with_tenants(
 )
 @click.option("--to", "target", metavar="TENANT", help="Only connections to this tenant's pods.")
 @options.as_json
-@options.debug
 def reach(
     cluster: tuple[str, ...],
     fleet: Path | None,
@@ -168,15 +141,12 @@ def reach(
     context), and the tenants are those of the fleet file. The exit code is 1 when a connection is allowed or cannot be
     evaluated, else 0.
     """
-    from pytest_k8sha.clusters.providers.registry import Registry
     from pytest_k8sha.models.network import tenant_connections
-    from pytest_k8sha.models.tenants.tenancy_models.registry import Models
 
-    registry = Registry()
-    spec = inputs.read_fleet(cluster, fleet, registry)
+    spec = inputs.read_fleet(cluster, fleet)
     rows: list[dict[str, Any]] = []
     notes: list[dict[str, str]] = []
-    for name, opened_cluster, described in _clusters_with_tenants(spec, registry, Models()):
+    for name, opened_cluster, described in _clusters_with_tenants(spec):
         names = [tenant.name for tenant in described]
         for option, value in (("--from", source), ("--to", target)):
             if value and value not in names:
@@ -202,7 +172,7 @@ def reach(
             console.say(f"{note['cluster']}: {note['note']}")
 
     is_isolated = all(row["agrees"] == "yes" for row in rows)
-    click.get_current_context().exit(0 if is_isolated else 1)
+    sys.exit(0 if is_isolated else 1)
 
 
 def written(rows: Sequence[dict[str, Any]]) -> str:

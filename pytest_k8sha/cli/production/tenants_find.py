@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -9,27 +10,24 @@ from typing import TYPE_CHECKING
 import click
 
 from pytest_k8sha.cli import console, options
-from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import EnvironmentFailure, UsageError
-from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.runs import inputs
 
 if TYPE_CHECKING:
     from pytest_k8sha.models.tenants.discovery.proposal import Missed, Proposal
 
 
-@click.command("find")
+@click.command("find", cls=options.Command)
 @options.clusters
 @click.option(
     "--label", default="", metavar="KEY", help="The label of a namespace that names its tenant."
 )
 @click.option(
     "--mapping",
-    type=click.Path(path_type=Path, dir_okay=False),
+    type=options.FILE,
     help="An existing mapping file: print the namespaces that it omits.",
 )
 @options.as_json
-@options.debug
 def find(
     cluster: tuple[str, ...], fleet: Path | None, label: str, mapping: Path | None, *, as_json: bool
 ) -> None:
@@ -53,7 +51,7 @@ def find(
             )
         else:
             _show(proposal, missed, absent, str(mapping))
-        click.get_current_context().exit(int(bool(missed or absent)))
+        sys.exit(int(bool(missed or absent)))
 
     if not proposal.tenants:
         problem = "each namespace of this cluster belongs to the platform"
@@ -70,9 +68,7 @@ def find(
 
 def _read(clusters: tuple[str, ...], fleet: Path | None, label: str) -> tuple[str, Proposal]:
     """Returns the name of the selected cluster, and the proposed mapping for it."""
-    from pytest_k8sha.cli.existing_clusters import opened
-    from pytest_k8sha.clusters.providers.registry import Registry
-    from pytest_k8sha.core import temporary
+    from pytest_k8sha.cli import existing_clusters
     from pytest_k8sha.models.tenants.discovery import proposal as proposals
 
     if not clusters and fleet is None:
@@ -81,18 +77,13 @@ def _read(clusters: tuple[str, ...], fleet: Path | None, label: str) -> tuple[st
             remedy="--cluster prod=context:NAME, a context of the kubeconfig",
         )
 
-    registry = Registry()
-    spec = inputs.read_fleet(clusters, fleet, registry)
+    spec = inputs.read_fleet(clusters, fleet)
     if len(spec.clusters) != 1:
         problem = "a mapping file describes one cluster"
         raise UsageError(problem, value=", ".join(spec.clusters), remedy="name one: --cluster")
 
     (name, order), *_ = spec.clusters.items()
-    with temporary.folder() as folder:
-        cluster = opened(Settings.from_environment(), registry, name, order, folder)
-        if cluster is None:
-            remedy = commands.command("k8sha up --cluster {}=…", name)
-            raise UsageError("this cluster does not exist", value=name, remedy=remedy)
+    with existing_clusters.require(name, order) as cluster:
         return name, proposals.read(cluster, label)
 
 

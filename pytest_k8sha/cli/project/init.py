@@ -109,14 +109,12 @@ SYSTEMS = {
 """Maps a CI system to its workflow, the workflow's path, the bundled file that it uses, and that file's folder."""
 
 
-@click.command("init")
-@click.argument(
-    "folder", default=".", type=click.Path(path_type=Path, exists=True, file_okay=False)
-)
+@click.command("init", cls=options.Command)
+@click.argument("folder", default=".", type=options.EXISTING_FOLDER)
 @click.option(
     "--apply",
     "source",
-    type=click.Path(path_type=Path),
+    type=options.PATH,
     help="What the test applies: a file or folder of manifests, a kustomization or a Helm chart.",
 )
 @click.option(
@@ -125,7 +123,6 @@ SYSTEMS = {
 @click.option(
     "--package", metavar="REQUIREMENT", help="The pip requirement that installs pytest-k8sha in CI."
 )
-@options.debug
 def init(folder: Path, *, source: Path | None, ci: str | None, package: str | None) -> None:
     """Write a first test for the repository in FOLDER, and its CI workflow.
 
@@ -179,8 +176,7 @@ def init(folder: Path, *, source: Path | None, ci: str | None, package: str | No
             f"the test applies {_joined(applied)}; --apply chooses another: {alternatives}"
         )
 
-    for note in notes:
-        console.say(note)
+    console.say_all(notes)
 
     change_directory = (
         "" if folder.resolve() == Path.cwd() else f"{commands.command('cd {}', folder)} && "

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import asdict, replace
 from datetime import date
 from pathlib import Path
@@ -11,22 +11,16 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from pytest_k8sha.cli import console, options
+from pytest_k8sha.cli.results import recorded_run
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.text import one_line, plural
-from pytest_k8sha.results import chart_versions
 from pytest_k8sha.results.labels import listed
 from pytest_k8sha.runs import inputs
 
 if TYPE_CHECKING:
-    from pytest_k8sha.results.exceptions import Rule
     from pytest_k8sha.results.exceptions.accept_all import Unacceptable
     from pytest_k8sha.results.findings import Offender
     from pytest_k8sha.results.model import ReportModel
-    from pytest_k8sha.results.problems import Problem
-
-LISTED = 200
-"""The most finding ids that an error message lists."""
-
 
 _EPILOG = """
 An exception for a cause covers its symptoms and each of its degrees, such as every Pod Security level. It
@@ -46,7 +40,7 @@ An exception that matches nothing is listed as unused, unless its check did not 
 """
 
 
-@click.command("accept", epilog=_EPILOG)
+@click.command("accept", cls=options.Command, epilog=_EPILOG)
 @click.argument("findings", nargs=-1, metavar="[PROBLEM|FINDING]…")
 @click.option(
     "--all",
@@ -61,17 +55,16 @@ An exception that matches nothing is listed as unused, unless its check did not 
 @click.option("--owner", help="Who is responsible for them (default: the user of this machine).")
 @click.option(
     "--record",
-    type=click.Path(path_type=Path),
+    type=options.PATH,
     default=inputs.OUT,
     show_default=True,
     help="The record with the findings, or its folder.",
 )
-@click.option(
+@options.repeatable(
     "--lint",
     "manifests",
-    multiple=True,
     type=click.Path(path_type=Path, exists=True, allow_dash=True),
-    help="Take the findings from `k8sha lint PATH` instead of a record. Repeatable.",
+    help="Take the findings from `k8sha lint PATH` instead of a record.",
 )
 @click.option(
     "--all-namespaces", is_flag=True, help="Accept a cause in all namespaces, with one exception."
@@ -79,7 +72,6 @@ An exception that matches nothing is listed as unused, unless its check did not 
 @options.exceptions
 @options.teams
 @options.as_json
-@options.debug
 def accept(
     findings: tuple[str, ...],
     *,
@@ -107,11 +99,10 @@ def accept(
 
     With --all, each exception lists the objects that have its cause today. The output names what cannot be accepted.
     """
-    from pytest_k8sha.cli.results import damaged_records
     from pytest_k8sha.core.safety.hash_chain import files
     from pytest_k8sha.lint.results.problems import for_manifests
     from pytest_k8sha.results import load
-    from pytest_k8sha.results.exceptions import apply, rule_for
+    from pytest_k8sha.results.exceptions import accept_named, apply
     from pytest_k8sha.results.exceptions.exceptions_file import add
     from pytest_k8sha.results.findings import all_inconclusive_subjects, offenders
     from pytest_k8sha.results.ownership import teams
@@ -131,7 +122,7 @@ def accept(
         model = _linted(manifests, namespace)
     else:
         model = teams.select(load(files(record)), team, namespace)
-    damaged_records.warn(model.digests)
+    recorded_run.warn_of_damage(model.digests)
 
     # The file of --exceptions is created below if it does not exist.
     is_new_file = exceptions is not None and not exceptions.exists()
@@ -155,14 +146,7 @@ def accept(
         _accept_all(model, path, terms, is_lint=bool(manifests), as_json=as_json)
         return
 
-    rules = []
-    for reference in dict.fromkeys(findings):
-        offender = _finding(reference, model)
-        if offender:
-            rules.append(rule_for(offender, model, **terms))
-        else:
-            rules += _for_problems(reference, model, terms, all_namespaces=all_namespaces)
-
+    rules = accept_named.rules(findings, model, terms, all_namespaces=all_namespaces)
     add(path, rules)
     if as_json:
         console.dump(
@@ -186,7 +170,7 @@ def _accept_all(
     from pytest_k8sha.results.exceptions import accept_all, apply, read
     from pytest_k8sha.results.exceptions.exceptions_file import add
 
-    counts = _open_counts(model)
+    counts = accept_all.open_counts(model)
     rules = accept_all.rules(model, **terms)
     if rules:
         add(path, rules)
@@ -222,22 +206,6 @@ def _accept_all(
         console.say(one_line(line))
 
 
-def _open_counts(model: ReportModel) -> str:
-    """Counts what ``--all`` accepts, such as ``3 problems, 1 suggestion, 0 inconclusive subjects``."""
-    from pytest_k8sha.results.exceptions import accept_all
-    from pytest_k8sha.results.problems.combining import combine_problems
-
-    problems = combine_problems(accept_all.open_problems(model), model)
-    suggestions = sum(problem.suggestion for problem in problems)
-    subjects = {subject.id for subject in accept_all.open_subjects(model)}
-    counts = [
-        plural(len(problems) - suggestions, "problem"),
-        plural(suggestions, "suggestion"),
-        plural(len(subjects), "inconclusive subject"),
-    ]
-    return ", ".join(counts)
-
-
 def _unacceptable_lines(left: Sequence[Unacceptable]) -> Iterator[str]:
     """Yields a line for each reason why something cannot be accepted, with its checks."""
     from pytest_k8sha.core.grouping import grouped
@@ -261,101 +229,6 @@ def _linted(paths: Sequence[Path], namespaces: Sequence[str]) -> ReportModel:
 
     model, _ = report_of(run_linter(paths, namespaces[0] if len(namespaces) == 1 else "").findings)
     return replace(model, selection=Selection.of((), namespaces))
-
-
-def _finding(reference: str, model: ReportModel) -> Offender | None:
-    """Returns the finding with this id, or the only finding of this check. Raises `UsageError`."""
-    from pytest_k8sha.results.findings import all_inconclusive_subjects, identify, index, offenders
-
-    matching = index(
-        o
-        for o in offenders(model)
-        # The last one is the id that the finding would have without a cause code.
-        if reference in {o.id, o.check, identify(o.check, o.cluster, o.name, o.cause)}
-    )
-    matching = matching or {
-        o.id: o for o in all_inconclusive_subjects(model) if reference in {o.id, o.check}
-    }
-    if len(matching) > 1:
-        ids = " ".join(list(matching)[:LISTED])
-        raise UsageError(
-            f"the check has {len(matching)} findings",
-            value=reference,
-            remedy=f"name them by id: {ids}",
-        )
-
-    _require_subjects(reference, matching.values())
-    return next(iter(matching.values()), None)
-
-
-def _require_subjects(reference: str, findings: Iterable[Offender]) -> None:
-    """Raises `UsageError` for a failure without a subject, which no exception can accept."""
-    if not all(offender.subject for offender in findings):
-        raise UsageError(
-            "this failure has no subject, and the rest of the test did not run",
-            value=reference,
-            remedy="mark the test with pytest.mark.xfail",
-        )
-
-
-def _for_problems(
-    reference: str, model: ReportModel, terms: dict[str, Any], *, all_namespaces: bool
-) -> list[Rule]:
-    """Returns the exceptions for a problem or cause. Existing ones are renewed only if everything is accepted already,
-    so that they keep their reasons."""
-    from pytest_k8sha.results.exceptions import rule_for, rule_for_problems
-    from pytest_k8sha.results.problems import problems
-    from pytest_k8sha.results.problems.problem_lookup import matching, unknown
-
-    everything = problems(model)
-    selection = model.selection
-    groups: dict[tuple[str, ...], list[Problem]] = {}
-    for problem in _by_object(matching(reference, everything), model):
-        is_cause = reference.lower() == problem.cause
-        if is_cause and not selection.includes(problem.namespace, problem.team):
-            continue  # a filtered report also has the problems of the whole cluster
-
-        _require_subjects(reference, problem.findings)
-        if is_cause and all_namespaces:
-            scope = ("namespace", "*")
-        elif is_cause and problem.namespace and not selection.teams:  # teams can share a namespace
-            scope = ("namespace", problem.namespace)
-        else:
-            scope = ("object", problem.object)
-        groups.setdefault((problem.cause, problem.cluster, *scope), []).append(problem)
-
-    if not groups:
-        where = f" in {selection}" if selection else ""
-        kind = f"the record has no such finding or problem{where}"
-        raise unknown(reference, everything, kind=kind)
-
-    open_groups = {}
-    for key, group in groups.items():
-        if not all(problem.accepted for problem in group):
-            open_groups[key] = group
-
-    rules = []
-    for (_, _, field, value), group in (open_groups or groups).items():
-        # An exception for the caller would replace the one for another of its calls.
-        is_call = field == "object" and group[0].call
-        # One for the cause would cover every later break of the chart.
-        is_chart = chart_versions.of(group[0].findings[0])
-        if is_call or is_chart:
-            for problem in group:
-                rules += [rule_for(finding, model, **terms) for finding in problem.findings]
-        else:
-            rules.append(rule_for_problems(group, **{field: value}, **terms))
-    return rules
-
-
-def _by_object(problems: Iterable[Problem], model: ReportModel) -> Iterator[Problem]:
-    """Replaces each combined problem with its parts, so that an object that is affected later is not accepted."""
-    for problem in problems:
-        if not problem.parts:
-            yield problem
-        for part in problem.parts:
-            if model.selection.includes(part.namespace, part.team):
-                yield part
 
 
 def _list(findings: list[Offender], *, as_json: bool) -> None:

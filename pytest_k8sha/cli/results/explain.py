@@ -24,20 +24,18 @@ from pytest_k8sha.runs import inputs
 _FIELDS = ("title", "severity", "impact", "why", "remedy", "controls")
 
 
-@click.command("explain")
+@click.command("explain", cls=options.Command)
 @click.argument("reference", metavar="CHECK|PROBLEM")
-@click.option(
+@options.repeatable(
     "--checks",
     "paths",
-    multiple=True,
-    type=click.Path(path_type=Path, exists=True),
+    type=options.EXISTING_PATH,
     metavar="PATH",
-    help="A test file or folder with your own checks, which is imported. Not needed if the run has them. Repeatable.",
+    help="A test file or folder with your own checks, which is imported. Not needed if the run has them.",
 )
 @options.teams
 @recorded_run.record_options
 @options.as_json
-@options.debug
 def explain(
     reference: str,
     *,
@@ -99,8 +97,7 @@ def explain(
         lines.append("the run has no problem with this cause")
 
     lines += explanation.describe_problems(matches, model, arguments)
-    for line in lines:
-        console.say(line)
+    console.say_all(lines)
 
 
 def _recorded_checks(model: ReportModel) -> dict[str, dict[str, Any]]:

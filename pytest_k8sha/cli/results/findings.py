@@ -48,30 +48,15 @@ check measured a failure.
 """
 
 
-@click.command("findings", epilog=_EPILOG)
-@click.argument("runs", nargs=-1, type=click.Path(path_type=Path), metavar="[RUN]…")
+@click.command("findings", cls=options.Command, epilog=_EPILOG)
+@click.argument("runs", nargs=-1, type=options.PATH, metavar="[RUN]…")
 @options.teams
-@click.option(
-    "--cluster",
-    multiple=True,
-    metavar="NAME[,NAME]",
-    help="Only this cluster of the run. Repeatable.",
-)
-@click.option(
-    "--check",
-    multiple=True,
-    metavar="ID[,ID]",
-    help="Only this check, or a prefix such as TEN. Repeatable.",
-)
+@recorded_run.cluster_option
+@options.repeatable("--check", metavar="ID[,ID]", help="Only this check, or a prefix such as TEN.")
 @click.option(
     "--severity", type=click.Choice(SEVERITIES), help="Only this severity and higher ones."
 )
-@click.option(
-    "--consequence",
-    multiple=True,
-    type=click.Choice(CONSEQUENCES),
-    help="Only this one. Repeatable.",
-)
+@options.repeatable("--consequence", type=click.Choice(CONSEQUENCES), help="Only this one.")
 @click.option(
     "--search",
     default="",
@@ -91,7 +76,6 @@ check measured a failure.
 )
 @recorded_run.record_options
 @options.as_json
-@options.debug
 def findings(
     runs: tuple[Path, ...],
     *,
@@ -155,14 +139,12 @@ def findings(
         counted = [p for p in shown if not problem_lookup.is_listed(p, requested)]
         shown = [p for p in shown if problem_lookup.is_listed(p, requested)]
 
-    for line in problem_list.lines(shown):
-        console.say(line)
+    console.say_all(problem_list.lines(shown))
 
     console.say(problem_list.summary(shown, hidden, arguments))
     if counted:
         console.say(f"{plural(len(counted), 'suggestion')} not listed: add --suggestions")
-    for line in Overview(model, arguments=arguments).caveats():
-        console.say(line)
+    console.say_all(Overview(model, arguments=arguments).caveats())
 
 
 def _show_gaps(model: ReportModel, filters: Filters, *, as_json: bool) -> None:

@@ -42,11 +42,11 @@ With --team, a patch that names the workloads of other teams is hidden.
 """
 
 
-@click.command("fix", epilog=_EPILOG)
+@click.command("fix", cls=options.Command, epilog=_EPILOG)
 @click.argument("references", nargs=-1, metavar="[PROBLEM]…")
 @click.option(
     "--out",
-    type=click.Path(path_type=Path, file_okay=False),
+    type=options.FOLDER,
     help="Write the YAML files, a script for each cluster, and a post-renderer for each Helm release to this new or"
     " empty folder.",
 )
@@ -56,12 +56,7 @@ With --team, a patch that names the workloads of other teams is hidden.
     help="Also give the patches of suggestions. --json always has them.",
 )
 @options.teams
-@click.option(
-    "--cluster",
-    multiple=True,
-    metavar="NAME[,NAME]",
-    help="Only this cluster of the run. Repeatable.",
-)
+@recorded_run.cluster_option
 @click.option(
     "--context",
     default="",
@@ -70,7 +65,6 @@ With --team, a patch that names the workloads of other teams is hidden.
 )
 @recorded_run.record_options
 @options.as_json
-@options.debug
 def fix(
     references: tuple[str, ...],
     *,

@@ -4,30 +4,33 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
-import click
-
-from pytest_k8sha.cli import options
+from pytest_k8sha.cli import console, options
 from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.text import one_line
 from pytest_k8sha.runs import inputs
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
+    from pytest_k8sha.core.safety.hash_chain import RecordFile
+    from pytest_k8sha.results.exceptions import Exceptions, Rule
     from pytest_k8sha.results.model import ReportModel
+    from pytest_k8sha.results.run_view import Digest
 
 
-def record_options[F: Callable[..., Any]](function: F) -> F:
-    """Adds ``--record`` and ``--exceptions``, as ``records`` (a tuple of paths) and ``exceptions``."""
-    return click.option(
+record_options = options.together(
+    options.repeatable(
         "--record",
         "records",
-        multiple=True,
-        type=click.Path(path_type=Path),
+        type=options.PATH,
         metavar="RUN",
-        help=f"The record of the run, or its folder (default: {inputs.OUT}). Repeatable.",
-    )(options.exceptions(function))
+        help=f"The record of the run, or its folder (default: {inputs.OUT}).",
+    ),
+    options.exceptions,
+)
+cluster_option = options.repeatable(
+    "--cluster", metavar="NAME[,NAME]", help="Only this cluster of the run."
+)
 
 
 def read(
@@ -40,7 +43,6 @@ def read(
 
     Raises `UsageError` if there is no such record.
     """
-    from pytest_k8sha.cli.results import damaged_records
     from pytest_k8sha.results import load
 
     if not records and not inputs.OUT.exists():
@@ -59,14 +61,31 @@ def read(
         # Whoever reads the record can see all of it. Only the output for a team is meant for somebody else.
         model = select(model, teams, namespaces, masks_failures=bool(teams))
 
-    damaged_records.warn(model.digests)
-    if exceptions_file:
-        from pytest_k8sha.results.exceptions import apply
-
-        path, rules = exceptions_file
-        apply(model, rules, str(path))
-
+    warn_of_damage(model.digests)
+    accept(model, exceptions_file)
     return model, arguments(records, exceptions, teams, namespaces)
+
+
+def accept(model: ReportModel, file: tuple[Path, list[Rule]] | None) -> Exceptions | None:
+    """Applies what `inputs.read_exceptions` returned to a run."""
+    if file is None:
+        return None
+    from pytest_k8sha.results.exceptions import apply
+
+    path, rules = file
+    return apply(model, rules, str(path))
+
+
+def warn_of_damage(records: Iterable[Digest | RecordFile]) -> None:
+    """Prints one line on the standard error for each record with a problem."""
+    for line in damage_warnings(records):
+        console.note(line)
+
+
+def damage_warnings(records: Iterable[Digest | RecordFile]) -> list[str]:
+    from pytest_k8sha.core.safety.hash_chain import damage_warning
+
+    return [one_line(damage_warning(r.path, r.problems)) for r in records if r.problems]
 
 
 def record_files(paths: Iterable[Path]) -> list[Path]:

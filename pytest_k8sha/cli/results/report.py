@@ -42,21 +42,14 @@ them.
 """
 
 
-@click.command("report", epilog=_EPILOG)
-@click.argument(
-    "records", nargs=-1, required=True, type=click.Path(path_type=Path), metavar="RECORD…"
-)
-@click.option(
-    "-o",
-    "--out",
-    type=click.Path(path_type=Path, file_okay=False),
-    help="The folder for index.html.",
-)
+@click.command("report", cls=options.Command, epilog=_EPILOG)
+@click.argument("records", nargs=-1, required=True, type=options.PATH, metavar="RECORD…")
+@click.option("-o", "--out", type=options.FOLDER, help="The folder for index.html.")
 @click.option(
     "--compare",
     "earlier",
     multiple=True,
-    type=click.Path(path_type=Path),
+    type=options.PATH,
     metavar="EARLIER",
     help="The record of an earlier run to compare with. Repeatable, for the shards of one run.",
 )
@@ -70,9 +63,8 @@ them.
 @options.exceptions
 @options.teams
 @options.exports
-@click.option("--details", is_flag=True, help="Print the result in full, instead of on one screen.")
+@options.details
 @options.as_json
-@options.debug
 # The model of a fleet has millions of objects, and a collection between two steps would visit them all.
 @garbage_collection.paused()
 def report(
@@ -83,24 +75,19 @@ def report(
     exceptions: Path | None,
     team: tuple[str, ...],
     namespace: tuple[str, ...],
-    sarif: Path | None,
-    junit: Path | None,
     with_pdf: bool,
     controls_file: Path | None,
     details: bool,
     as_json: bool,
-    openreports: Path | None = None,
-    dot: Path | None = None,
+    **exported: Path | None,
 ) -> None:
     """Generate index.html from RECORDs: files, or folders that hold a record.
 
     Records of several runs and shards are merged. Without -o, index.html is written next to the first record. The exit
     code is 0 when the report was written, whatever the verdicts. The record of a drill produces the drill's report.
     """
-    from pytest_k8sha.cli.results import damaged_records
     from pytest_k8sha.drills import report as drill
     from pytest_k8sha.results import load, make, shared_values
-    from pytest_k8sha.results.exceptions import apply
     from pytest_k8sha.results.formats import exports, pdf
     from pytest_k8sha.results.formats.json_export import as_json as data
     from pytest_k8sha.results.html import run_page
@@ -114,6 +101,7 @@ def report(
     if with_pdf:
         pdf.browser()  # without one, it raises before anything is written
 
+    folder = out or current_files[0].parent
     result = drill.load(current_files)
     if result:
         if exceptions:
@@ -121,14 +109,13 @@ def report(
                 "--exceptions does not apply to a drill, whose verdict is the recorded one"
             )
 
-        if team or namespace or sarif or junit or openreports or dot:
+        if team or namespace or any(exported.values()):
             problem = (
                 "--team, --namespace, --sarif, --junit, --openreports and "
                 "--dot do not apply to the report of a drill"
             )
             raise UsageError(problem)
 
-        folder = out or current_files[0].parent
         _drill_report(
             result, earlier_files, folder, controls_file, with_pdf=with_pdf, as_json=as_json
         )
@@ -142,17 +129,13 @@ def report(
     exceptions_file = inputs.read_exceptions(exceptions)
     model = teams.select(load(current_files), team, namespace)
     earlier_model = load(earlier_files) if earlier_files else None
-    accepted = None
-    if exceptions_file:
-        path, rules = exceptions_file
-        accepted = apply(model, rules, str(path))
+    accepted = recorded_run.accept(model, exceptions_file)
 
     with shared_values.unchanged(model):
-        folder = out or current_files[0].parent
         page = make(
             current_files, folder, model=model, earlier=earlier_model or (), exceptions=accepted
         )
-        exports.write(model, sarif=sarif, junit=junit, openreports=openreports, dot=dot)
+        exports.write(model, **exported)
         printed = {}
         if with_pdf:
             comparison = compare(model, earlier_model) if earlier_model else None
@@ -165,13 +148,13 @@ def report(
             digests += earlier_model.digests
 
         if as_json:
-            damaged_records.warn(digests)
+            recorded_run.warn_of_damage(digests)
             console.dump(
                 {"page": str(page.resolve()), **printed, **data(model, earlier_model, accepted)}
             )
             return
 
-        warnings = damaged_records.warnings(digests)
+        warnings = recorded_run.damage_warnings(digests)
         if not details:  # the result counts the damaged records
             warnings = [screen.cut(line, 4) for line in warnings[:2]]
 
@@ -182,8 +165,7 @@ def report(
         arguments = recorded_run.arguments(records, exceptions, team, namespace)
         overview = Overview(model, earlier_model, accepted, arguments, closing)
         lines = overview.details() if details else overview.all_lines()
-        for line in lines:
-            console.say(line)
+        console.say_all(lines)
 
 
 def _drill_report(
@@ -196,7 +178,6 @@ def _drill_report(
     as_json: bool,
 ) -> None:
     """Writes the report of a drill to ``out``, and prints its outcome. ``before`` has an earlier drill's records."""
-    from pytest_k8sha.cli.results import damaged_records
     from pytest_k8sha.drills import controls, drill_changes, terminal
     from pytest_k8sha.drills import report as drill
     from pytest_k8sha.results.formats import pdf
@@ -206,7 +187,7 @@ def _drill_report(
     if before and earlier is None:
         raise UsageError("--compare names a record without a drill", value=str(before[0]))
 
-    damaged_records.warn([*result.records, *(earlier.records if earlier else ())])
+    recorded_run.warn_of_damage([*result.records, *(earlier.records if earlier else ())])
     page = drill.render(result, earlier=earlier, mapping=controls.load(controls_file))
     paths = {"page": rendering.write(page, out).resolve()}
     if with_pdf:
@@ -232,8 +213,7 @@ def _drill_report(
         )
         return
 
-    for line in terminal.report_lines(result, earlier):
-        console.say(line)
+    console.say_all(terminal.report_lines(result, earlier))
 
     for path in paths.values():
         console.say(f"report: {path}")

@@ -7,13 +7,13 @@ from pathlib import Path
 import click
 
 from pytest_k8sha.cli import console, options
+from pytest_k8sha.cli.results import recorded_run
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.runs import inputs
 
 
-@click.command("summary")
-@click.argument("junit", type=click.Path(path_type=Path, dir_okay=False), metavar="JUNIT.XML")
-@options.debug
+@click.command("summary", cls=options.Command)
+@click.argument("junit", type=options.FILE, metavar="JUNIT.XML")
 def summary(junit: Path) -> None:
     """Print the results of a JUnit file as Markdown, for the summary page of a CI job.
 
@@ -31,7 +31,6 @@ def summary(junit: Path) -> None:
 def _overview(folder: Path) -> list[str]:
     """Returns the result of the run in a folder as Markdown, or nothing if it has no results that can be read."""
     from pytest_k8sha.results import load
-    from pytest_k8sha.results.exceptions import apply
     from pytest_k8sha.results.formats.junit import code_block
     from pytest_k8sha.results.recovery import text as recovery_text
     from pytest_k8sha.results.recovery.table import recovery_table
@@ -48,11 +47,7 @@ def _overview(folder: Path) -> list[str]:
         console.note(f"the summary has no problem list: {error}")
         return []
 
-    accepted = None
-    if exceptions_file:
-        path, rules = exceptions_file
-        accepted = apply(model, rules, str(path))
-
+    accepted = recorded_run.accept(model, exceptions_file)
     overview = Overview(model, exceptions=accepted, arguments=arguments_for([folder]))
     if not (model.results or model.missing):
         return []

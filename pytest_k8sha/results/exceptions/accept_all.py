@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.text import plural
 from pytest_k8sha.core.verdicts.judge import CONTROL
 from pytest_k8sha.results import chart_versions, copies, threshold
 from pytest_k8sha.results.exceptions.rules import (
@@ -23,6 +24,7 @@ from pytest_k8sha.results.findings import all_inconclusive_subjects, index
 from pytest_k8sha.results.not_checked import missing_rights
 from pytest_k8sha.results.not_checked.missing_rights import missing_right, open_question
 from pytest_k8sha.results.problems import Problem, object_problems
+from pytest_k8sha.results.problems.combining import combine_problems
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.findings import Offender
@@ -109,6 +111,19 @@ def open_subjects(model: ReportModel) -> list[Offender]:
         and not subject.accepted
         and model.selection.includes(subject.namespace, subject.team)
     ]
+
+
+def open_counts(model: ReportModel) -> str:
+    """Counts what ``--all`` accepts, such as ``3 problems, 1 suggestion, 0 inconclusive subjects``."""
+    problems = combine_problems(open_problems(model), model)
+    suggestions = sum(problem.suggestion for problem in problems)
+    subjects = {subject.id for subject in open_subjects(model)}
+    counts = [
+        plural(len(problems) - suggestions, "problem"),
+        plural(suggestions, "suggestion"),
+        plural(len(subjects), "inconclusive subject"),
+    ]
+    return ", ".join(counts)
 
 
 def unacceptable(model: ReportModel) -> Iterator[Unacceptable]:

@@ -190,12 +190,15 @@ class Changes:
 
     def _with_new_access(self, finding: Offender) -> Offender:
         """Findings that differ only in their sources share an id. Returns one that is new by itself."""
-        if not (finding.targets and self._earlier):
+        if not finding.targets or len(self._sharing[finding.id]) == 1:
             return finding
 
         earlier = [e.finding for e in self._earlier.values() if e.finding.name == finding.name]
-        sharing = [other for other in self._findings if other.id == finding.id]
-        return next((other for other in sharing if not match([other], earlier)), finding)
+        return next((f for f in self._sharing[finding.id] if not match([f], earlier)), finding)
+
+    @cached_property
+    def _sharing(self) -> dict[str, list[Offender]]:
+        return grouped((finding.id, finding) for finding in self._findings)
 
     def _may_have_been_omitted(self, finding: Offender) -> bool:
         """Whether the earlier record kept only a part of its check's findings, and their number has not grown."""

@@ -30,7 +30,7 @@ CLUSTERS = {name: ListedCluster(name, *OBJECTS) for name in ("east", "west")}
 @pytest.fixture
 def drift(monkeypatch):
     monkeypatch.setattr(fleet, "_states", lambda *_, **__: CLUSTERS)
-    monkeypatch.setattr(fleet, "opened", nullcontext)
+    monkeypatch.setattr("pytest_k8sha.cli.existing_clusters.opened", nullcontext)
     return lambda *arguments: CliRunner().invoke(fleet.drift, arguments, catch_exceptions=False)
 
 
