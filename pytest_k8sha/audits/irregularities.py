@@ -79,9 +79,8 @@ def _schedule(summary: Summary) -> Iterator[Irregularity]:
         )
 
     for entry in summary.scheduled:
-        drill = entry.occurrence.drill
-        planned = f"{drill.name}, planned for {drill.date},"
-        if entry.status == "missed":
+        planned = f"{entry.drill.name}, planned for {entry.drill.date},"
+        if entry.timeliness == "missed":
             yield Irregularity("Missed drill", f"{planned} has no record of a complete run.", "B")
         elif entry.first_run and entry.days_late:
             after = ", after the period" if entry.first_run.started.date() > summary.day else ""
@@ -90,7 +89,7 @@ def _schedule(summary: Summary) -> Iterator[Irregularity]:
 
 
 def _runs(summary: Summary) -> Iterator[Irregularity]:
-    planned = {run.id for drill in summary.scheduled for run in drill.occurrence.runs}
+    planned = {run.id for drill in summary.scheduled for run in drill.runs}
     for run in summary.runs:
         if not run.intact:
             continue

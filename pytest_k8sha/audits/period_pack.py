@@ -16,6 +16,7 @@ from pytest_k8sha.core.safety.redact import Redactor
 from pytest_k8sha.core.text import plural
 from pytest_k8sha.drills import drill_changes
 from pytest_k8sha.drills.continuity import cluster_facts, history
+from pytest_k8sha.drills.continuity.cluster_facts import is_test_cluster
 from pytest_k8sha.drills.continuity.pages import objective_text, unbroken_dates
 from pytest_k8sha.drills.report import DrillReport
 from pytest_k8sha.results.formats import pdf
@@ -124,7 +125,7 @@ def _shortfalls(summary: Summary) -> list[tuple[int, str, str]]:
 def _tone(summary: Summary, found: list[Irregularity]) -> Verdict:
     """Returns the verdict whose colour the headline has."""
     has_failed = any(entry.verdict is Verdict.FAILED for entry in summary.services)
-    has_missed = any(drill.status == "missed" for drill in summary.scheduled)
+    has_missed = any(drill.timeliness == "missed" for drill in summary.scheduled)
     has_damage = summary.damaged or any(index.problems for index in summary.indexes)
     if has_failed or has_missed or has_damage or summary.restores.still_failing:
         return Verdict.FAILED
@@ -168,7 +169,7 @@ def _environment(run: DrillResult) -> str:
         nodes = cluster_facts.nodes_of(facts)
         if nodes == "simulated":
             clusters.append(f"{name} (test cluster, simulated nodes)")
-        elif history.is_test_cluster(facts):
+        elif is_test_cluster(facts):
             clusters.append(f"{name} (test cluster)")
         elif nodes == "mixed":
             clusters.append(f"{name} (in use, some simulated nodes)")
@@ -217,7 +218,7 @@ def _predicate(
             "asOf": str(summary.day),
         },
         "services": {entry.service.name: str(entry.verdict) for entry in summary.services},
-        "drills": dict(Counter(drill.status for drill in summary.scheduled)),
+        "drills": dict(Counter(drill.timeliness for drill in summary.scheduled)),
         "weaknesses": dict(Counter(entry.state for entry in summary.weaknesses)),
         "nights": {"checked": summary.nights.checked(), "total": len(summary.nights.days)},
         "irregularities": [Redactor().text(str(entry)) for entry in found],

@@ -11,7 +11,7 @@ from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.text import plural
-from pytest_k8sha.drills.continuity.history import is_test_cluster
+from pytest_k8sha.drills.continuity.cluster_facts import is_test_cluster
 from pytest_k8sha.results.fields import moment
 from pytest_k8sha.results.merge import merge_files
 from pytest_k8sha.results.model import WORST_FIRST

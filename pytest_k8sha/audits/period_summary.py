@@ -70,7 +70,7 @@ class Summary:
         """The runs of the period, and the others that the summary or the plan rests on, oldest first."""
         runs = list(self.runs)
         for drill in self.scheduled:
-            runs += drill.occurrence.runs
+            runs += drill.runs
         for weakness in self.weaknesses:
             runs += weakness.found_by
         for service in self.binder.services:
@@ -117,7 +117,7 @@ class Summary:
         return f"D{ids.index(run.id) + 1}"
 
     def missed_drills(self, service: str) -> int:
-        missed = [drill.occurrence for drill in self.scheduled if drill.status == "missed"]
+        missed = [drill for drill in self.scheduled if drill.timeliness == "missed"]
         return sum(service in occurrence.services for occurrence in missed)
 
     def closing_records(self, weakness: Weakness) -> list[RecordFile]:

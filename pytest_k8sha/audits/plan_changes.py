@@ -88,7 +88,7 @@ def _planned_afterwards(summary: Summary, changed: set[str]) -> Iterator[Irregul
     masked = Redactor().text
     names = []
     for scheduled in summary.scheduled:
-        drill = scheduled.occurrence.drill
+        drill = scheduled.drill
         run = scheduled.first_run
         indexed = summary.binder.history.index.listed.get(run.records[-1].path) if run else None
         if indexed is None or drill not in summary.binder.files.drills:

@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable
-from dataclasses import dataclass, field
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import WaitTimeout
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.notifications.delivery import Delivery, Notification, send, with_index
+from pytest_k8sha.core.text import listed
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.drills.monitor import Monitor
 from pytest_k8sha.drills.outage_causes.database_causes import DatabaseSearch
@@ -18,6 +19,7 @@ from pytest_k8sha.experiments.faults.experiment import ABORT_POLL_INTERVAL as LO
 from pytest_k8sha.experiments.faults.experiment import Aborted, Experiment
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.drills.checkpoint import Checkpoint
     from pytest_k8sha.drills.environment import Environment
     from pytest_k8sha.drills.recorder import Recorder
@@ -42,6 +44,22 @@ class StepOutcome:
             "details": self.details,
             **self.fields,
         }
+
+    def with_findings(self, findings: Sequence[Finding]) -> StepOutcome:
+        """Returns the outcome of a restore, given the findings about whether the restored objects work."""
+        step = self
+        skipped = [
+            finding.subject for finding in findings if finding.verdict is Verdict.NOT_EVALUATED
+        ]
+        if skipped:
+            step = replace(step, details=step.details | {"not evaluated": listed(skipped)})
+
+        for verdict in (Verdict.FAILED, Verdict.INCONCLUSIVE):
+            for finding in findings:
+                if finding.verdict is verdict:
+                    summary = f"{step.summary}; {finding.subject}: {finding.seen}"
+                    return replace(step, summary=summary, verdict=verdict)
+        return step
 
 
 class Context:

@@ -46,7 +46,6 @@ FINDING_ROWS = 4
 _PAGE_COLUMNS = 100
 _FINDING_COLUMNS = 50
 _OWNER_COLUMNS = 22
-_PRINTED_AXIS = 680
 _AXIS_MARGIN = 12
 _MARKER_WIDTH = 21
 _STATUS = {
@@ -284,11 +283,6 @@ class DrillReport:
                 parts.append("simulated nodes" if nodes == "simulated" else "some simulated nodes")
             descriptions.append(f"{name} ({', '.join(parts) or 'not described'})")
         return "; ".join(descriptions)
-
-    @property
-    def outages(self) -> list[tuple[float, float]]:
-        """The result of `outages_on` for the printed axis."""
-        return self.outages_on(_PRINTED_AXIS)
 
     def markers_on(self, width: int) -> list[tuple[int, float, float]]:
         """For each milestone: its number, its position on an axis, and a position where its label overlaps no

@@ -153,7 +153,7 @@ def lint(
         # Otherwise the collector scans all documents once, just before the command ends.
         gc.freeze()
 
-    sys.exit(result.exit_code)
+    click.get_current_context().exit(result.exit_code)
 
 
 def _read_rules(exceptions: Path | None) -> list[Rule]:

@@ -57,6 +57,26 @@ class Occurrence:
         return "planned"
 
     @property
+    def first_run(self) -> DrillResult | None:
+        """The first run that was carried out, whatever its verdict."""
+        return next(filter(carried_out, self.runs), None)
+
+    @property
+    def days_late(self) -> int:
+        if self.first_run is None:
+            return 0
+        return max(0, (self.first_run.started.date() - self.drill.date).days)
+
+    @property
+    def timeliness(self) -> Timeliness:
+        """Whether a scheduled drill was carried out on time."""
+        if self.first_run:
+            return "late" if self.days_late else "on time"
+        if not all(run.intact or is_backdated(run) for run in self.runs):
+            return "damaged record"
+        return "missed" if self.status == "overdue" else "not yet due"
+
+    @property
     def result(self) -> str:
         """The outcomes of the last three runs, in the order in which they ran."""
         earlier = [f"{len(self.runs) - 3} earlier"] if len(self.runs) > 3 else []
@@ -86,32 +106,6 @@ class Occurrence:
             "verdict": self.decisive.verdict if self.decisive else None,
             "runs": runs,
         }
-
-
-@dataclass(frozen=True)
-class ScheduledDrill:
-    """An entry of the calendar, and whether it was carried out on time."""
-
-    occurrence: Occurrence
-
-    @property
-    def first_run(self) -> DrillResult | None:
-        """The first run that was carried out, whatever its verdict."""
-        return next(filter(carried_out, self.occurrence.runs), None)
-
-    @property
-    def days_late(self) -> int:
-        if self.first_run is None:
-            return 0
-        return max(0, (self.first_run.started.date() - self.occurrence.drill.date).days)
-
-    @property
-    def status(self) -> Timeliness:
-        if self.first_run:
-            return "late" if self.days_late else "on time"
-        if not all(run.intact or is_backdated(run) for run in self.occurrence.runs):
-            return "damaged record"
-        return "missed" if self.occurrence.status == "overdue" else "not yet due"
 
 
 def occurrences(

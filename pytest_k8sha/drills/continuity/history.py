@@ -14,7 +14,7 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.safety import hash_chain
 from pytest_k8sha.core.text import plural
 from pytest_k8sha.drills.continuity import drill_copy, drill_record
-from pytest_k8sha.drills.continuity.cluster_facts import is_test_cluster as is_test_cluster
+from pytest_k8sha.drills.continuity.cluster_facts import is_test_cluster
 from pytest_k8sha.drills.continuity.index import drills, reader
 
 if TYPE_CHECKING:

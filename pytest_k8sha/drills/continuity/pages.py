@@ -22,9 +22,9 @@ from pytest_k8sha.core.safety.json_values import plain
 from pytest_k8sha.core.safety.redact import Redactor
 from pytest_k8sha.core.text import one_line, plural
 from pytest_k8sha.drills.continuity import calendar, proof, readiness, review, weaknesses
+from pytest_k8sha.drills.continuity.cluster_facts import is_test_cluster
 from pytest_k8sha.drills.continuity.history import (
     History,
-    is_test_cluster,
     on_cluster_in_use,
     outcome,
     remarks,
@@ -77,9 +77,7 @@ class Binder:
         else:
             self.occurrences = calendar.occurrences(files.drills, history.drills, today)
 
-        self.scheduled = [
-            calendar.ScheduledDrill(entry) for entry in self.occurrences if entry.scheduled
-        ]
+        self.scheduled = [entry for entry in self.occurrences if entry.scheduled]
         self.files = files
         self.history = history
         self.today = today
@@ -134,10 +132,9 @@ class Binder:
         if not (self.period and occurrence.scheduled):
             return occurrence.status
 
-        drill = calendar.ScheduledDrill(occurrence)
-        if drill.days_late:
-            return f"{plural(drill.days_late, 'day')} late"
-        return drill.status
+        if occurrence.days_late:
+            return f"{plural(occurrence.days_late, 'day')} late"
+        return occurrence.timeliness
 
     def weakness(self, improvement: Improvement) -> weaknesses.Weakness:
         """Returns what the records show about an improvement."""
@@ -286,12 +283,12 @@ def services_headline(services: list[readiness.Readiness]) -> str:
     return f"{text}."
 
 
-def schedule_headline(scheduled: list[calendar.ScheduledDrill]) -> str:
+def schedule_headline(scheduled: list[calendar.Occurrence]) -> str:
     """Says how many of a period's drills ran on time."""
     if not scheduled:
         return "No drill was planned."
 
-    counts = Counter(drill.status for drill in scheduled)
+    counts = Counter(drill.timeliness for drill in scheduled)
     parts = [
         f"{counts['on time']} ran on time",
         f"{counts['late']} ran late",

@@ -11,11 +11,11 @@ from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.upgrade import records as upgrade
 from pytest_k8sha.drills.continuity import drill_copy
+from pytest_k8sha.drills.continuity.cluster_facts import is_test_cluster
 from pytest_k8sha.drills.continuity.history import (
     History,
     against,
     cluster_uids,
-    is_test_cluster,
     outcome,
 )
 from pytest_k8sha.drills.continuity.improvements import Criteria, Improvement

@@ -10,8 +10,9 @@ from typing import TYPE_CHECKING, Literal
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.drills.continuity import proof
+from pytest_k8sha.drills.continuity.cluster_facts import is_test_cluster
 from pytest_k8sha.drills.continuity.follow_up import improvement_for
-from pytest_k8sha.drills.continuity.history import History, is_test_cluster, on_test_cluster
+from pytest_k8sha.drills.continuity.history import History, on_test_cluster
 from pytest_k8sha.drills.continuity.improvements import Criteria, Improvement
 
 if TYPE_CHECKING:

@@ -15,7 +15,6 @@ from pytest_k8sha.core.model import Verdict, nonce
 from pytest_k8sha.drills.context import Context, StepOutcome
 from pytest_k8sha.drills.monitor import UNKNOWN
 from pytest_k8sha.drills.step_kinds import etcd_snapshots
-from pytest_k8sha.drills.step_kinds.restore_outcome import with_findings
 from pytest_k8sha.experiments.backups.manifests import backup as manifests
 from pytest_k8sha.experiments.backups.manifests import completeness, selection, verification
 from pytest_k8sha.experiments.backups.manifests.restore import Exemptions, is_restorable
@@ -205,4 +204,4 @@ def _restore_manifests(
             cause = restored.refused.get(key, reason)
             return StepOutcome(f"{summary}; {key} is {name}: {cause}", verdict, details)
 
-    return with_findings(StepOutcome(summary, details=details), findings)
+    return StepOutcome(summary, details=details).with_findings(findings)

@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.drills.context import StepOutcome
-from pytest_k8sha.drills.step_kinds.restore_outcome import with_findings
 from pytest_k8sha.experiments.backups.outcome.waiting import await_outcome, read_state
 from pytest_k8sha.experiments.backups.plan import EtcdPlan
 from pytest_k8sha.systems.etcd.gateway import Gateway
@@ -52,4 +51,4 @@ def restore(cluster: Cluster, snapshot: ExaminedSnapshot) -> StepOutcome:
 
     summary = f"each of {len(members)} members has all {len(snapshot.content)} keys of the snapshot"
     findings = await_outcome(cluster, read_state(cluster).objects, simulate=False)
-    return with_findings(StepOutcome(summary), findings)
+    return StepOutcome(summary).with_findings(findings)

@@ -245,7 +245,10 @@ def test_a_tabletop_counts_only_for_a_planned_tabletop(planned_type, status, kin
 
     first = page()
 
-    assert ([drill.status for drill in first.summary.scheduled], first.kinds) == ([status], kinds)
+    assert ([drill.timeliness for drill in first.summary.scheduled], first.kinds) == (
+        [status],
+        kinds,
+    )
 
 
 def test_a_missed_drill_cannot_be_removed_from_the_calendar():

@@ -437,9 +437,9 @@ def test_a_period_that_has_not_ended_misses_nothing_in_advance() -> None:
     write_night(HERE, day_of("01-01"))
     interim = summary(today="01-02")
     assert not interim.has_ended
-    assert (interim.scheduled[0].status, interim.nights.gaps) == ("not yet due", [])
+    assert (interim.scheduled[0].timeliness, interim.nights.gaps) == ("not yet due", [])
 
-    assert summary("2025-01-01..2025-03-11").scheduled[0].status == "missed"
+    assert summary("2025-01-01..2025-03-11").scheduled[0].timeliness == "missed"
     write_drill(HERE, "03-15", "shop-zone", 50)
     past = summary("2025-01-01..2025-03-11")
     assert (past.scheduled[0].days_late, past.runs) == (4, [])

@@ -12,7 +12,6 @@ from pytest_k8sha.core.kubernetes.node_affinity import requiring
 from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.drills.context import StepOutcome
-from pytest_k8sha.drills.step_kinds.restore_outcome import with_findings
 from pytest_k8sha.experiments.backups.outcome import waiting
 from pytest_k8sha.experiments.backups.outcome.node_labels import required_labels
 from pytest_k8sha.experiments.backups.outcome.state import RestoredState
@@ -109,8 +108,8 @@ def test_a_simulated_node_meets_every_requirement(requirements, expected):
 def test_the_step_of_a_drill_has_the_worst_verdict():
     findings = [Finding.inconclusive("web", "starting"), Finding.failed("db", "lost")]
 
-    assert with_findings(StepOutcome("equal"), findings).verdict is Verdict.FAILED
-    assert with_findings(StepOutcome("equal"), findings[:1]).verdict is Verdict.INCONCLUSIVE
+    assert StepOutcome("equal").with_findings(findings).verdict is Verdict.FAILED
+    assert StepOutcome("equal").with_findings(findings[:1]).verdict is Verdict.INCONCLUSIVE
 
 
 @pytest.fixture
