@@ -11,7 +11,7 @@ from pytest_k8sha.cli import console, options
 from pytest_k8sha.core.settings import Settings
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.cleanup.recover import Recovered
+    from pytest_k8sha.clusters.cleanup.run_recovery import Recovered
     from pytest_k8sha.clusters.providers.base import Progress
 
 
@@ -24,8 +24,8 @@ def recover(*, dry_run: bool, as_json: bool) -> None:
     A killed drill is rolled back, and its record says so. Active runs are not touched, also in other containers.
     The exit code is 3 when something could not be removed.
     """
-    from pytest_k8sha.clusters.cleanup.recover import Recovered
     from pytest_k8sha.clusters.cleanup.recover import recover as clean_up
+    from pytest_k8sha.clusters.cleanup.run_recovery import Recovered
     from pytest_k8sha.clusters.providers.registry import Registry
     from pytest_k8sha.core import temporary
     from pytest_k8sha.experiments.undo_handlers import WAYS
@@ -58,7 +58,7 @@ def recover(*, dry_run: bool, as_json: bool) -> None:
 
 def _recover_drills(progress: Progress, *, dry_run: bool) -> list[Recovered]:
     """Rolls back the drills whose process was killed."""
-    from pytest_k8sha.clusters.cleanup.recover import Recovered
+    from pytest_k8sha.clusters.cleanup.run_recovery import Recovered
     from pytest_k8sha.drills.checkpoint import Checkpoint
 
     killed = [checkpoint for checkpoint in Checkpoint.all() if not checkpoint.is_running]

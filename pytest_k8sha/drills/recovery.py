@@ -6,6 +6,7 @@ import threading
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.cleanup import recover as runs
+from pytest_k8sha.clusters.cleanup.run_recovery import Recovered
 from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.clusters.run import RunFolder
 from pytest_k8sha.clusters.spec import ClusterSpec
@@ -29,9 +30,9 @@ if TYPE_CHECKING:
     from pytest_k8sha.drills.drill import Drill
 
 
-def recover(checkpoint: Checkpoint, progress: Progress, *, close: bool = True) -> runs.Recovered:
+def recover(checkpoint: Checkpoint, progress: Progress, *, close: bool = True) -> Recovered:
     """Undoes the journal of a killed drill, and runs its rollbacks. With ``close``, also ends its record."""
-    outcome = runs.Recovered(f"drill {checkpoint.id}")
+    outcome = Recovered(f"drill {checkpoint.id}")
     checkpoint.owner = ProcessId.own()  # a second `k8sha recover` leaves it alone
     try:
         checkpoint.save()

@@ -135,7 +135,7 @@ def report(
         page = make(
             current_files, folder, model=model, earlier=earlier_model or (), exceptions=accepted
         )
-        exports.write(model, **exported)
+        exports.write(model, new=None, **exported)
         printed = {}
         if with_pdf:
             comparison = compare(model, earlier_model) if earlier_model else None
