@@ -22,6 +22,8 @@ from pytest_k8sha.clusters.verbs.timeouts import READY_TIMEOUT
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.assertions import caller
 from pytest_k8sha.core.assertions.blocks import must_enter
+from pytest_k8sha.core.catalogue.check_index import prefixes_of
+from pytest_k8sha.core.catalogue.tags import Tag
 from pytest_k8sha.core.errors import (
     Inconclusive,
     K8shaError,
@@ -49,9 +51,6 @@ __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 
 DATABASE_CHECKS = tuple(f"AVL-DBS-{number:03}" for number in (1, 6, 7, 5, 2, 3, 8, 9, 10, 11))
 """The checks of `Cluster.check_databases`. Those without a fault come first."""
-
-_NOT_FOR_EVERY_DATABASE = ("AVL-DBS-006", "AVL-DBS-007")
-"""A database may have no read-only member, and no Service for only writes or only reads."""
 
 
 class Cluster(ConnectedCluster):
@@ -775,7 +774,7 @@ class Cluster(ConnectedCluster):
         if not ids:
             raise UsageError("`without` leaves no check to run", value=", ".join(without))
 
-        self._test().run_checks(self, ids, namespace, _NOT_FOR_EVERY_DATABASE)
+        self._test().run_checks(self, ids, namespace, prefixes_of(Tag.NOT_FOR_EVERY_DATABASE))
 
     # Set-up, and what the operations of kubectl tell the test
 

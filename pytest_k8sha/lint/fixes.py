@@ -10,6 +10,8 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.catalogue.check_index import check_with
+from pytest_k8sha.core.catalogue.tags import Tag
 from pytest_k8sha.core.kubernetes.quantity import scaled
 from pytest_k8sha.core.kubernetes.rollouts import max_unavailable
 from pytest_k8sha.core.kubernetes.storage import claim_names
@@ -47,7 +49,8 @@ class Fixer:
 
     def with_fix(self, finding: LintFinding, manifest: Manifest) -> LintFinding:
         """Returns the finding with its edits, or with the reason why its fix is unsafe in this manifest."""
-        plan = CHECK_FIXES.get(finding.rule.id)
+        plans = {check_with(tag): plan for tag, plan in CHECK_FIXES.items()}
+        plan = plans.get(finding.rule.id)
         if (
             plan is None
             or manifest.group != "apps"
@@ -165,9 +168,9 @@ class Fixer:
         }
 
 
-CHECK_FIXES: dict[str, Callable[[Fixer, Manifest, Workload, str], Fix]] = {
-    "AVL-SPR-002": Fixer.node_taints_policy,
-    "AVL-WRK-006": Fixer.max_unavailable,
+CHECK_FIXES: dict[Tag, Callable[[Fixer, Manifest, Workload, str], Fix]] = {
+    Tag.FIX_TAINTS_POLICY: Fixer.node_taints_policy,
+    Tag.FIX_MAX_UNAVAILABLE: Fixer.max_unavailable,
 }
 FIELD_FIXES = {"string-expected", "quoted-value", "wrong-type"}
 """The cause codes of LNT-002 whose edits are applied: add quotes, remove quotes, put one word in a list. The API server

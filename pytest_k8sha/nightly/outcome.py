@@ -11,6 +11,8 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha import results as reports
 from pytest_k8sha.core import temporary
+from pytest_k8sha.core.catalogue.check_index import check_with
+from pytest_k8sha.core.catalogue.tags import Tag
 from pytest_k8sha.core.model import PLATFORM
 from pytest_k8sha.nightly.baseline import Baseline, ClusterChanges, changes
 from pytest_k8sha.nightly.night import SARIF, Night
@@ -143,7 +145,8 @@ class NightOutcome:
 
     def _new_exposures(self, team: str) -> Iterator[Offender]:
         """Yields the findings of a team's report that follow from new access of other teams."""
-        access = [o for _, o in self.new_of() if o.check == exposure.CHECK and o.team != team]
+        check = check_with(Tag.NEIGHBOUR_ACCESS)
+        access = [o for _, o in self.new_of() if o.check == check and o.team != team]
         if not access:
             return
 

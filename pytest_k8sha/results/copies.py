@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
+from pytest_k8sha.core.catalogue.check_index import check_with, prefixes_of
+from pytest_k8sha.core.catalogue.tags import Tag
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.results.labels import listed
 from pytest_k8sha.results.terminal import releases
@@ -15,13 +17,13 @@ if TYPE_CHECKING:
 REHEARSALS = ("AVL-WIF-", "AVL-CHG-")
 """The checks that create their own copy of any cluster."""
 _SCENARIOS = {
-    "AVL-WIF-001": "zone failures",
-    "AVL-WIF-002": "node failures",
-    "AVL-WIF-003": "node drains",
-    "AVL-WIF-004": "the loss or drain of the selected nodes",
-    "AVL-WIF-005": "the load after a loss",
-    "AVL-WIF-006": "new pods",
-    "AVL-WIF-008": "the scale-up of the standby",
+    Tag.ZONE_REHEARSAL: "zone failures",
+    Tag.NODE_REHEARSAL: "node failures",
+    Tag.DRAIN_REHEARSAL: "node drains",
+    Tag.SELECTED_REHEARSAL: "the loss or drain of the selected nodes",
+    Tag.LOAD_REHEARSAL: "the load after a loss",
+    Tag.NEW_POD_REHEARSAL: "new pods",
+    Tag.STANDBY_REHEARSAL: "the scale-up of the standby",
     "AVL-CHG-": "the change",
     "AVL-UPG-": "the upgrade",
     "TEN-": "the requests of tenants",
@@ -55,8 +57,8 @@ def notice(model: ReportModel) -> str:
 
 def _scenario(check: str) -> str:
     """Returns what a check simulates, or its id if it is not a rehearsal."""
-    for prefix, scenario in _SCENARIOS.items():
-        if check.startswith(prefix):
+    for group, scenario in _SCENARIOS.items():
+        if check.startswith(prefixes_of(group)):
             return scenario
     return check
 
@@ -65,7 +67,7 @@ def _is_prediction(result: Result) -> bool:
     """Whether a result says something that it learned from a copy."""
     if not result.on_copy or result.verdict is Verdict.NOT_EVALUATED:
         return False
-    if result.check == "AVL-WIF-007":  # its verdict follows from the objects
+    if result.check == check_with(Tag.RECOVERY_DEPENDENCIES):
         return False
     # If it is inconclusive without a finding, the copy may not have started.
     return bool(result.findings) or result.verdict is not Verdict.INCONCLUSIVE

@@ -7,30 +7,24 @@ from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.catalogue.check_index import prefixes_of
+from pytest_k8sha.core.catalogue.tags import Tag
 from pytest_k8sha.core.errors import UsageError
-from pytest_k8sha.results.rehearsals.check_ids import RECOVERY_CHECKS, STANDBY_REHEARSAL
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
 
 DEFAULT_REHEARSALS = (
-    "AVL-WIF-001",
-    "AVL-WIF-002",
-    "AVL-WIF-003",
-    "AVL-WIF-005",
-    "AVL-WIF-006",
-    "AVL-WIF-007",
+    Tag.ZONE_REHEARSAL,
+    Tag.NODE_REHEARSAL,
+    Tag.DRAIN_REHEARSAL,
+    Tag.LOAD_REHEARSAL,
+    Tag.NEW_POD_REHEARSAL,
+    Tag.RECOVERY_DEPENDENCIES,
 )
 """The checks that use a copy, and need no option."""
 
-DRY_RUN_CHECKS = (
-    "TEN-ESC-001",
-    "TEN-ESC-002",
-    "TEN-HIJ-001",
-    "TEN-HIJ-002",
-    "TEN-NSP-001",
-    "TEN-NSP-002",
-)
+DRY_RUN_CHECKS = (Tag.ESCALATION, Tag.ENDPOINTS, Tag.NAMESPACE_CHANGE)
 """The isolation checks that a read-only run answers on that copy. They send only dry runs, which roles and admission
 policies decide. Read-only checks already report cluster-wide permissions, quotas and Pod Security labels."""
 
@@ -60,16 +54,18 @@ class WhatIf:
     @property
     def checks(self) -> list[str]:
         """The ids and groups of the checks that answer the question."""
-        selected = []
+        selected: list[str] = []
         if WHOLE_CLUSTER in self.lose:
-            selected += [STANDBY_REHEARSAL, *RECOVERY_CHECKS]
+            selected += [Tag.STANDBY_REHEARSAL, Tag.BACKUP_COVERAGE, "RST-CLU"]
         if self.lost_nodes or self.drain:
-            selected += ["AVL-WIF-004", "AVL-WIF-005"]
+            selected += [Tag.SELECTED_REHEARSAL, Tag.LOAD_REHEARSAL]
         if self.upgrade:
-            selected += ["AVL-WIF-003", "AVL-UPG"]
+            selected += [Tag.DRAIN_REHEARSAL, "AVL-UPG"]
         if self.change:
             selected.append("AVL-CHG")
-        return selected or ["AVL-RUN-002", "AVL-RUN-003", "AVL-STA", "AVL-USE", *DEFAULT_REHEARSALS]
+
+        selected = selected or [Tag.READS_ALL_KINDS, "AVL-STA", "AVL-USE", *DEFAULT_REHEARSALS]
+        return list(prefixes_of(*selected))
 
     @property
     def pytest_options(self) -> list[str]:

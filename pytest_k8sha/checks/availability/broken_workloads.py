@@ -54,6 +54,7 @@ _PREEMPT = (
     controls=control_sets.STEADY_STATE,
     causes=[Cause("pods-not-running")],
     needs_cluster="pods",
+    tags=["workload-health"],
 )
 def check_workloads_run(
     cluster: Cluster, inventory: Inventory, broken_workloads: BrokenWorkloads, judge: Judge

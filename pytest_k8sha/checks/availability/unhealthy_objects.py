@@ -80,6 +80,7 @@ def _broken(name: str, code: str, title: str) -> Cause:
     reads=_READS,
     on_copy="configuration",
     needs_cluster="the status of objects",
+    tags=["object-health", "reads-all-kinds"],
 )
 def check_status(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
     """The check reads every kind that the login may list, also in system namespaces, and names the others. It
@@ -157,6 +158,7 @@ def check_status(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
     ],
     reads=_READS,
     needs_cluster="events",
+    tags=["reads-all-kinds"],
 )
 def check_events(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
     """Three warnings with one reason count if the object still lacks pods, is Pending or is not ready. Otherwise it

@@ -33,6 +33,7 @@ if TYPE_CHECKING:
         )
     ],
     reads=[*permissions.WORKLOADS, "configmaps"],
+    tags=["standby-credentials"],
 )
 def check_credentials(
     fleet_overview: Overview,

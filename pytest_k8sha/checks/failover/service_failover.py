@@ -68,6 +68,7 @@ def skip_data_loss(judge: Judge, trial: Trial, goals: Objectives) -> None:
     controls=DRILL_CONTROLS,
     clusters=2,
     causes=[Cause("failover-fails")],
+    tags=["cluster-loss"],
 )
 def check_cluster_loss(failover: DrillEnvironment, cluster_lost: Trial, judge: Judge) -> None:
     """The check fails when the outage exceeds `rto`, either after the fault or after the cluster

@@ -13,8 +13,9 @@ import click
 
 from pytest_k8sha.cli import console, options
 from pytest_k8sha.cli.checks import run_output
+from pytest_k8sha.core.catalogue.check_index import check_with
+from pytest_k8sha.core.catalogue.tags import Tag
 from pytest_k8sha.core.errors import UsageError, write_errors
-from pytest_k8sha.results.rehearsals.check_ids import STANDBY_CREDENTIALS, STANDBY_REHEARSAL
 from pytest_k8sha.runs.request import RunRequest
 from pytest_k8sha.runs.selection import select
 from pytest_k8sha.whatif.selection import (
@@ -145,9 +146,9 @@ def whatif(
     checks = question.checks
     has_several_clusters = request.fleet is not None or len(request.cluster) > 1
     if request.standby or (has_several_clusters and checks == WhatIf().checks):
-        checks.append(STANDBY_REHEARSAL)
+        checks.append(check_with(Tag.STANDBY_REHEARSAL))
     if has_several_clusters and WHOLE_CLUSTER in lose:
-        checks.append(STANDBY_CREDENTIALS)
+        checks.append(check_with(Tag.STANDBY_CREDENTIALS))
 
     selection = select([], checks=checks, skip=options.split(skip))
     code, outcome = run_output.execute(request, selection)

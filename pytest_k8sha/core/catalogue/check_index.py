@@ -51,6 +51,12 @@ def prefixes_of(*groups: str) -> tuple[str, ...]:
     return tuple(prefixes)
 
 
+def check_with(tag: Tag) -> str:
+    """Returns the id of the only check that has a tag."""
+    (check,) = prefixes_of(tag)
+    return check
+
+
 @cache
 def declared_trials() -> Mapping[str, FaultTrial]:
     """Returns the fault of each bundled check that declares one, by id."""

@@ -9,6 +9,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.catalogue.check_index import check_with
+from pytest_k8sha.core.catalogue.tags import Tag
 from pytest_k8sha.core.errors import K8shaError, UsageError
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.drills.continuity import drill_record
@@ -179,7 +181,7 @@ def _add_drills(collector: Collector, sources: Sources) -> None:
 def _add_exposures(model: ReportModel, selection: Selection) -> None:
     """Adds the findings that only a filtered report has."""
     for result in model.results:
-        if selection and result.check == exposure.CHECK:
+        if selection and result.check == check_with(Tag.NEIGHBOUR_ACCESS):
             [narrowed] = narrow(replace(model, results=[result]), selection).results
             result.findings += tuple(
                 finding for finding in narrowed.findings if finding.code in exposure.CODES

@@ -18,8 +18,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.api.cluster import DATABASE_CHECKS
+from pytest_k8sha.core.catalogue.check_index import check_with
 from pytest_k8sha.core.catalogue.declaration import SUITES, CheckSpec, spec_of
 from pytest_k8sha.core.catalogue.system_checks import INDEX_FILE, built_in_nodes, third_party_checks
+from pytest_k8sha.core.catalogue.tags import Tag
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, UsageError, WaitTimeout
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.settings import bundled
@@ -41,9 +43,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.plugin.session import Session
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
-
-REPLICATION = "AVL-DBS-001"
-"""The check that each database has a primary with replicas. Its result decides which other database checks run."""
 
 
 @dataclass(frozen=True)
@@ -180,7 +179,7 @@ def run(
             result = _result(spec, cluster, judge, verdict, reason)
             texts.append(compose(result, printed=printed_remedies))
 
-        if spec.id == REPLICATION:
+        if spec.id == check_with(Tag.REPLICATION):
             blocked = _blocked_checks(judge, verdict, optional)
             ids = [other.spec.id for other in pending if other.spec.id in blocked]
             if ids:
@@ -245,7 +244,7 @@ def await_databases(
     timeout: float,
 ) -> None:
     """Waits until there is a database, and each has a primary and replicates. The checks report it if that fails."""
-    check = find(REPLICATION)
+    check = find(check_with(Tag.REPLICATION))
 
     def replicating() -> bool:
         judge, error = _evaluate(check, session, cluster, namespaces, request)

@@ -6,7 +6,8 @@ check is not evaluated there.
 
 from __future__ import annotations
 
-from pytest_k8sha.core.catalogue.check_index import bundled_checks
+from pytest_k8sha.core.catalogue.check_index import bundled_checks, prefixes_of
+from pytest_k8sha.core.catalogue.tags import Tag
 from pytest_k8sha.core.reason_code import MissingPrerequisite, ReasonCode
 
 
@@ -23,20 +24,25 @@ REHEARSALS = _checks("rehearsal")
 ALLOWED = (*AUTHORIZATION, *ADMISSION, *ACCEPTANCE, *CONFIGURATION, *REHEARSALS)
 
 ON_SOURCE = "run it on the source: --cluster NAME=context:CONTEXT"
-# Each reason, with the prefixes of the check IDs that it applies to. The first match is used.
+# Each reason, with the topics and tags of the checks that it applies to. The first match is used.
 _REASONS = {
     "a copy has its own control plane, with other settings than the source": (
-        "AVL-API AVL-AUD AVL-CRT-001 AVL-ENC AVL-ETC AVL-LDR AVL-SLO-001 AVL-VIP RST-ETC TEN-ACC-003 TEN-FLW "
-        "TEN-POD-007 FLT-API FLT-CRD FLT-IDN FLT-RBA FLT-VER"
+        *("AVL-API", "AVL-AUD", "AVL-ENC", "AVL-ETC", "AVL-LDR", "AVL-VIP", "RST-ETC", "TEN-FLW"),
+        *("FLT-API", "FLT-CRD", "FLT-IDN", "FLT-RBA", "FLT-VER"),
+        Tag.READS_CONTROL_PLANE,
     ),
     "it reads values that are not copied": (
-        "AVL-CFG AVL-CRT-002 AVL-HAP AVL-ING-002 AVL-KPL AVL-STA-008 RST-MAN TEN-VIS-002"
+        *("AVL-CFG", "AVL-HAP", "AVL-KPL", "RST-MAN"),
+        Tag.READS_UNCOPIED_VALUES,
     ),
-    "it connects to addresses that the copied objects name": "AVL-STA-009 FLT-DNS FLT-NET",
-    "a copy has simulated nodes; AVL-WIF-001 to AVL-WIF-003 rehearse their loss": "AVL-NOD AVL-ZON",
-    "it creates tenants from a template, which says nothing about the source": "TEN-LIF",
-    "a copy calls no webhooks": "AVL-WBH TEN-POL",
-    "it is about the live state of clusters or backups": "FLT RST",
+    "it connects to addresses that the copied objects name": ("FLT-DNS", "FLT-NET", Tag.CONNECTS),
+    "a copy has simulated nodes; AVL-WIF-001 to AVL-WIF-003 rehearse their loss": (
+        "AVL-NOD",
+        "AVL-ZON",
+    ),
+    "it creates tenants from a template, which says nothing about the source": ("TEN-LIF",),
+    "a copy calls no webhooks": ("AVL-WBH", "TEN-POL"),
+    "it is about the live state of clusters or backups": ("FLT", "RST"),
 }
 _DEFAULT_REASON = (
     "a copy runs no containers or operators, and lacks most values of custom resources"
@@ -47,9 +53,7 @@ def require(check: str, cluster: str) -> None:
     """Raises `NotEvaluated` unless the check is allowed on a twin."""
     if check not in ALLOWED:
         reasons = (
-            reason
-            for reason, prefixes in _REASONS.items()
-            if check.startswith(tuple(prefixes.split()))
+            reason for reason, groups in _REASONS.items() if check.startswith(prefixes_of(*groups))
         )
         raise MissingPrerequisite(
             ReasonCode.NEEDS_REAL_CLUSTER,

@@ -11,7 +11,7 @@ from pytest_k8sha.clusters.providers.twin.placeholders import PLACEHOLDER
 from pytest_k8sha.clusters.providers.twin.provider import about
 from pytest_k8sha.clusters.providers.twin.resources import DEFINITIONS, RBAC
 from pytest_k8sha.clusters.providers.twin.snapshot import remedy_for
-from pytest_k8sha.core.catalogue.check_index import prefixes_of
+from pytest_k8sha.core.catalogue.check_index import check_with, prefixes_of
 from pytest_k8sha.core.catalogue.tags import Tag
 from pytest_k8sha.core.errors import Inconclusive, K8shaError
 from pytest_k8sha.core.finding import Finding
@@ -44,7 +44,7 @@ _SERVER_READS = {
     ("TEN-",): [*RBAC, "serviceaccounts", DEFINITIONS],
     ("TEN-", "AVL-STA-", "AVL-WBH-"): ["namespaces"],
     ("TEN-FLW-",): _FLOW_CONTROL,
-    (*ADMISSION, "AVL-STA-005"): [
+    (*ADMISSION, Tag.POD_ADMISSION): [
         *_POLICIES,
         "resourcequotas",
         "limitranges",
@@ -105,8 +105,8 @@ class Evaluation:
     def _missing_resources(self) -> list[str]:
         """Returns the resources of `_SERVER_READS` for this check that were not copied."""
         needed: set[str] = set()
-        for prefixes, names in _SERVER_READS.items():
-            if self._check.startswith(prefixes):
+        for groups, names in _SERVER_READS.items():
+            if self._check.startswith(prefixes_of(*groups)):
                 needed.update(names)
 
         unread = self._about.unread
@@ -181,7 +181,7 @@ class Evaluation:
         """Returns the admission steps that the copy does not run, and that may deny the write in the source."""
         source = self._source
         deniers = set(source.skipped_for(write))
-        if self._check == "TEN-POD-005":  # a controller sends the request for the pod
+        if self._check == check_with(Tag.POD_BY_CONTROLLER):
             deniers.update(source.skipped_for(Write("CREATE", "", "pods", write.namespace)))
 
         has_level = "pod-security.kubernetes.io/enforce" in labels_of(
@@ -191,7 +191,7 @@ class Evaluation:
             deniers.add(f"the Pod Security defaults in the source's {_ADMISSION_FILE}")
 
         enabled = source.flags.get("--enable-admission-plugins", ())
-        if self._check == "TEN-HIJ-003" and (
+        if self._check == check_with(Tag.EXTERNAL_IPS) and (
             not source.flags or "DenyServiceExternalIPs" in enabled
         ):
             deniers.add("the admission plugin DenyServiceExternalIPs, which the source may enable")
@@ -208,9 +208,9 @@ class Evaluation:
                 yield f"it does not run {listed(skipped)}, which may deny these requests in the source"
         if check in AUTHORIZATION or check in ADMISSION:
             yield from self._other_flags()
-        if check in {"TEN-POL-006", "TEN-POL-007"} and self._about.unenforced_policies:
+        if check in prefixes_of(Tag.ADMISSION_POLICIES) and self._about.unenforced_policies:
             yield f"it does not enforce the policies {listed(self._about.unenforced_policies)}"
-        if check == "TEN-QUO-005":
+        if check == check_with(Tag.QUOTA_USAGE):
             for quota in self._cluster.snapshot.list("v1", "ResourceQuota"):
                 counted = {
                     name.removeprefix("count/") for name in value_at(quota, "spec.hard") or ()

@@ -13,11 +13,9 @@ from pytest_k8sha.results.answers.model import Basis, RunAnswer, ShortAnswer, no
 from pytest_k8sha.results.answers.observations import RunObservations, undecided
 from pytest_k8sha.results.labels import listed
 from pytest_k8sha.results.recovery.entry import DataEntry, DataState
-from pytest_k8sha.results.recovery.rows import CHECK as COVERAGE
 
 _RESTORES = (Tag.REAL_RESTORE, "RST-APP-", "RST-PGR-")
 _BACKUPS = (Tag.BACKUP, "RST-JOB-")
-_DATASTORE = "RST-ETC-009"
 _WITHOUT_ROW = {"inline-volume", "datastore-backup-unknown"}
 _FACTS = {
     DataState.RESTORE_FAILED: "the last restore of {} failed",
@@ -26,7 +24,7 @@ _FACTS = {
     DataState.OVERDUE: "there is no recent backup of {}",
     DataState.EXCEEDS_RPO: "the last backup of {} is older than the RPO",
 }
-DEPENDS_ON = ("RST-", Tag.DATA_DIRECTORY, "AVL-DBS-004", "AVL-VOL-002")
+DEPENDS_ON = ("RST-", Tag.DATA_DIRECTORY, Tag.DATABASE_BACKUP, Tag.DATA_WITHOUT_CLAIM)
 
 
 def candidates(observed: RunObservations) -> Iterator[RunAnswer]:
@@ -38,7 +36,7 @@ def candidates(observed: RunObservations) -> Iterator[RunAnswer]:
     yield from _failures(observed, entries)
     yield from undecided(observed.results_of(*_BACKUPS, *_RESTORES))
 
-    for problem in observed.problems_of("RST-", "AVL-DBS-004"):
+    for problem in observed.problems_of("RST-", Tag.DATABASE_BACKUP):
         if not problem.minor:
             yield observed.doubt_from(problem, "whether that prevents a restore")
 
@@ -55,7 +53,7 @@ def candidates(observed: RunObservations) -> Iterator[RunAnswer]:
 
 
 def _failures(observed: RunObservations, entries: Sequence[DataEntry]) -> Iterator[RunAnswer]:
-    uncovered = observed.problems_of(COVERAGE)
+    uncovered = observed.problems_of(Tag.BACKUP_COVERAGE)
     is_accepted = bool(uncovered) and all(problem.accepted for problem in uncovered)
     for state, template in _FACTS.items():
         affected = [entry for entry in entries if entry.state is state]
@@ -81,7 +79,7 @@ def _failures(observed: RunObservations, entries: Sequence[DataEntry]) -> Iterat
 
 def _without_rows(observed: RunObservations) -> Iterator[RunAnswer]:
     """Yields "not known" for data that has no row in the table, and whose backup was not judged."""
-    for result in observed.results_of(COVERAGE, _DATASTORE):
+    for result in observed.results_of(Tag.BACKUP_COVERAGE, Tag.DATASTORE_BACKUP):
         for finding in result.with_verdict(Verdict.NOT_EVALUATED):
             if finding.code in _WITHOUT_ROW:
                 fact = f"the backup of {finding.subject} is not confirmed"
@@ -102,11 +100,11 @@ def _with_backups(entries: Sequence[DataEntry], left_out: int) -> RunAnswer:
 
 def _without_entries(observed: RunObservations) -> Iterator[RunAnswer]:
     # The check is also not evaluated if a snapshot lacks the claims, so only their number counts.
-    if observed.measured(COVERAGE, "claims") == 0:
+    if observed.measured(Tag.BACKUP_COVERAGE, "claims") == 0:
         fact = "no PersistentVolumeClaim or database was found"
         yield RunAnswer(ShortAnswer.NOT_APPLICABLE, fact, Basis.CONFIGURATION)
 
-    yield from observed.unless_evaluated("the backups were not checked", COVERAGE)
+    yield from observed.unless_evaluated("the backups were not checked", Tag.BACKUP_COVERAGE)
 
     # The record has no table of recovery points.
     yield not_known("no restore of the claims and databases is on record")

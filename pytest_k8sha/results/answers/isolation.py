@@ -15,19 +15,15 @@ from pytest_k8sha.results.labels import listed
 from pytest_k8sha.results.ownership.owners import Owners
 from pytest_k8sha.results.problems import Consequence
 
-_PERMISSIONS = "TEN-ACC-001"
-_EVERYONE = "TEN-ACC-011"
-_POD_SECURITY = "TEN-POD-006"
-_POLICIES = "TEN-NET-015"
 _REQUIRED = {
-    "access to other tenants was not checked": (_PERMISSIONS,),
-    "cluster-wide permissions were not checked": ("TEN-ACC-002",),
-    "the permissions of all users were not checked": (_EVERYONE,),
-    "impersonation was not checked": ("TEN-ESC-003",),
-    "access to kubelets was not checked": ("TEN-ESC-006",),
-    "the network was not checked": (_POLICIES, Tag.NETWORK_PROBE),
-    "Pod Security was not checked": (_POD_SECURITY, "TEN-POD-001"),
-    "the storage behind the volumes was not compared": ("TEN-STO-004",),
+    "access to other tenants was not checked": (Tag.NEIGHBOUR_ACCESS,),
+    "cluster-wide permissions were not checked": (Tag.CLUSTER_ACCESS,),
+    "the permissions of all users were not checked": (Tag.PUBLIC_ACCESS,),
+    "impersonation was not checked": (Tag.IMPERSONATION,),
+    "access to kubelets was not checked": (Tag.KUBELET_ACCESS,),
+    "the network was not checked": (Tag.NETWORK_POLICIES, Tag.NETWORK_PROBE),
+    "Pod Security was not checked": (Tag.POD_SECURITY_LABELS, Tag.POD_SECURITY_PROBE),
+    "the storage behind the volumes was not compared": (Tag.SHARED_STORAGE,),
 }
 """A yes needs one check of each row."""
 _DRY_RUNS = {
@@ -45,7 +41,7 @@ def candidates(observed: RunObservations) -> Iterator[RunAnswer]:
         yield from _without_neighbours(observed)
 
     # Access that a tenant has is graver than a safeguard that is missing.
-    with_access = observed.problems_of(_PERMISSIONS, Tag.NETWORK_PROBE)
+    with_access = observed.problems_of(Tag.NEIGHBOUR_ACCESS, Tag.NETWORK_PROBE)
     for problem in (*with_access, *observed.problems_of("TEN-")):
         if problem.consequence is Consequence.EXPOSED:
             yield observed.from_problem(ShortAnswer.NO, problem)
@@ -63,7 +59,7 @@ def candidates(observed: RunObservations) -> Iterator[RunAnswer]:
     yield from _untried(observed)
 
     # This is a suggestion if a DaemonSet needs the level, but Pod Security then confines nothing.
-    for finding in observed.failures_of(_POD_SECURITY):
+    for finding in observed.failures_of(Tag.POD_SECURITY_LABELS):
         if finding.suggestion and finding.code == "pod-security-level:privileged":
             yield observed.from_finding(ShortAnswer.NOT_KNOWN, finding)
 
@@ -80,7 +76,7 @@ def _unenforced(observed: RunObservations) -> Iterator[RunAnswer]:
     if any(result.verdict is Verdict.PASSED for result in observed.results_of(Tag.NETWORK_PROBE)):
         return
 
-    for result in observed.results_of(_POLICIES):
+    for result in observed.results_of(Tag.NETWORK_POLICIES):
         for skipped in result.with_verdict(Verdict.NOT_EVALUATED):
             if skipped.code == "enforcement-unknown":
                 yield not_known(skipped.subject, Basis.CONFIGURATION, quote=skipped.seen)
@@ -107,7 +103,7 @@ def _untried(observed: RunObservations) -> Iterator[RunAnswer]:
 
 def _without_neighbours(observed: RunObservations) -> Iterator[RunAnswer]:
     # What every user may do is open even if there is no second tenant.
-    for problem in observed.problems_of(_EVERYONE):
+    for problem in observed.problems_of(Tag.PUBLIC_ACCESS):
         yield observed.from_problem(ShortAnswer.NO, problem)
 
     # A tenant's namespace can have the name of an add-on.
@@ -120,7 +116,7 @@ def _without_neighbours(observed: RunObservations) -> Iterator[RunAnswer]:
 
 
 def _has_no_neighbours(observed: RunObservations) -> bool:
-    between_tenants = (_PERMISSIONS, _POLICIES, Tag.NETWORK_PROBE)
+    between_tenants = (Tag.NEIGHBOUR_ACCESS, Tag.NETWORK_POLICIES, Tag.NETWORK_PROBE)
     results = observed.results_of(*between_tenants)
     if not results or observed.was_evaluated(*between_tenants) or any(undecided(results)):
         return False
@@ -134,7 +130,7 @@ def _has_no_neighbours(observed: RunObservations) -> bool:
 
 def _yes(observed: RunObservations) -> RunAnswer:
     fact = "RBAC, network policies and Pod Security keep them apart"
-    if observed.failures_of(_PERMISSIONS, _POLICIES, Tag.NETWORK_PROBE):
+    if observed.failures_of(Tag.NEIGHBOUR_ACCESS, Tag.NETWORK_POLICIES, Tag.NETWORK_PROBE):
         fact += ", except for the access that the suggestions list"
 
     for result in observed.results_of(Tag.NETWORK_PROBE):

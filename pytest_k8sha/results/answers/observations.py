@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.core.catalogue.check_index import prefixes_of
+from pytest_k8sha.core.catalogue.check_index import check_with, prefixes_of
 from pytest_k8sha.core.model import Impact, Purpose, Verdict
 from pytest_k8sha.core.text_subjects import without_scenario_count
 from pytest_k8sha.core.verdicts.judge import CONTROL
@@ -17,6 +17,7 @@ from pytest_k8sha.results.not_checked.open_results import is_open
 from pytest_k8sha.results.problems.titles import title_without
 
 if TYPE_CHECKING:
+    from pytest_k8sha.core.catalogue.tags import Tag
     from pytest_k8sha.results.findings import Offender
     from pytest_k8sha.results.model import Result
     from pytest_k8sha.results.problems import Problem
@@ -25,7 +26,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class RunObservations:
-    """The observations about one cluster, or about all. Methods take the ids of checks, prefixes or tags."""
+    """The observations about one cluster, or about all. Methods take the tags of checks, or prefixes of their ids."""
 
     results: Sequence[Result]
     ranked: Sequence[Problem]
@@ -79,13 +80,13 @@ class RunObservations:
         """Returns "not known" because of a problem. ``unknown`` says what it leaves open: ``whether …``."""
         return replace(self.from_problem(ShortAnswer.NOT_KNOWN, problem), doubt=unknown)
 
-    def unless_evaluated(self, topic: str, *checks: str) -> Iterator[RunAnswer]:
+    def unless_evaluated(self, topic: str, *checks: Tag) -> Iterator[RunAnswer]:
         """Yields "not known" if none of the checks was evaluated. ``topic`` says what is then missing."""
         if self.was_evaluated(*checks):
             return
 
         results = self.results_of(checks[0]) or self.results_of(*checks)
-        reason = results[0].reason if results else f"{checks[0]} did not run"
+        reason = results[0].reason if results else f"{check_with(checks[0])} did not run"
         yield not_known(f"{topic}: {reason}")
 
     def _basis(self, finding: Offender) -> Basis:

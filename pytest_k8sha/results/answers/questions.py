@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.catalogue.check_index import prefixes_of
+from pytest_k8sha.core.catalogue.tags import Tag
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.text import plural
 from pytest_k8sha.results.answers import data, isolation, survival, takeover
@@ -50,7 +51,7 @@ _DEPENDS_ON = {
     RunQuestion.TAKEOVER: takeover.DEPENDS_ON,
     RunQuestion.DATA: data.DEPENDS_ON,
 }
-"""The ids, prefixes and tags of the checks that can prevent a yes."""
+"""The prefixes and tags of the checks that can prevent a yes."""
 
 
 @shared
@@ -118,7 +119,9 @@ def is_nothing_broken(model: ReportModel, problems: Sequence[Problem]) -> bool:
             continue
 
         observed = RunObservations(cluster.results, ())
-        if not observed.results_of("AVL-RUN-001") or not observed.was_evaluated("AVL-RUN-002"):
+        if not observed.results_of(Tag.WORKLOAD_HEALTH) or not observed.was_evaluated(
+            Tag.OBJECT_HEALTH
+        ):
             return False
         if any(undecided(observed.results_of("AVL-RUN-"))):
             return False

@@ -12,10 +12,10 @@ from pytest_k8sha.results.answers.observations import RunObservations, undecided
 from pytest_k8sha.results.problems import Consequence
 from pytest_k8sha.results.rehearsals import rows
 
-_ZONES = "AVL-WIF-001"
-_NODES = "AVL-WIF-002"
-_LOAD = "AVL-WIF-005"
-_PLACEMENT = ("AVL-PLC-", "AVL-DNS-001")
+_ZONES = Tag.ZONE_REHEARSAL
+_NODES = Tag.NODE_REHEARSAL
+_LOAD = Tag.LOAD_REHEARSAL
+_PLACEMENT = ("AVL-PLC-", Tag.CLUSTER_DNS)
 _NOT_ON_A_COPY = (
     Tag.ASSUMED_BY_REHEARSALS,
     "AVL-API-",
@@ -34,7 +34,15 @@ _CLUSTER_WIDE_CODES = ("control-plane", "too-few-nodes")
 _UNJUDGED_CODES = {"not-ready", "entry-point-not-spread", "background-work-confined"}
 """A rehearsal skips these workloads, although they may not survive."""
 _CONTROL_PLANE = str(ObjectRef.for_name("control plane"))
-DEPENDS_ON = (_ZONES, _NODES, _LOAD, Tag.REAL_LOSS, *_PLACEMENT, *_NOT_ON_A_COPY, "AVL-RUN-001")
+DEPENDS_ON = (
+    _ZONES,
+    _NODES,
+    _LOAD,
+    Tag.REAL_LOSS,
+    *_PLACEMENT,
+    *_NOT_ON_A_COPY,
+    Tag.WORKLOAD_HEALTH,
+)
 
 
 def candidates(observed: RunObservations) -> Iterator[RunAnswer]:

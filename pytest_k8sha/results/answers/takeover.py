@@ -15,19 +15,16 @@ from pytest_k8sha.results.answers.observations import RunObservations, basis_of,
 from pytest_k8sha.results.labels import listed
 from pytest_k8sha.results.problems import Consequence
 from pytest_k8sha.results.recovery.standby import StandbyView, standby_answers
-from pytest_k8sha.results.rehearsals.check_ids import STANDBY_CREDENTIALS, STANDBY_REHEARSAL
 
 if TYPE_CHECKING:
     from pytest_k8sha.results.model import ReportModel
     from pytest_k8sha.results.recovery.entry import DataEntry
 
-_CLUSTER_LOSS = "FLT-LOS-001"
-_ROUTES = "AVL-SEL-002"
 _REAL_FAILOVERS = (Tag.REAL_FAILOVER, "FLT-LOS-", "FLT-PTH-", "FLT-FNC-", "FLT-ERR-")
-_DECIDING = (*_REAL_FAILOVERS, Tag.DATABASE_REPLICA, STANDBY_REHEARSAL, STANDBY_CREDENTIALS)
+_DECIDING = (*_REAL_FAILOVERS, Tag.DATABASE_REPLICA, Tag.STANDBY_REHEARSAL, Tag.STANDBY_CREDENTIALS)
 """The replica of a database is a standby too. Its failure decides, but its success says nothing about a cluster."""
 _STANDBY_SUFFIXES = ("-replica", "-replicas", "-standby", "-secondary", "-slave", "-read")
-DEPENDS_ON = (*_DECIDING, "FLT-", "AVL-RUN-001", _ROUTES, "RST-COV-001")
+DEPENDS_ON = (*_DECIDING, "FLT-", Tag.WORKLOAD_HEALTH, Tag.ROUTE_CONTROLLERS, Tag.BACKUP_COVERAGE)
 
 
 def candidates(observed: RunObservations, model: ReportModel) -> Iterator[RunAnswer]:
@@ -44,7 +41,7 @@ def candidates(observed: RunObservations, model: ReportModel) -> Iterator[RunAns
 
     yield from undecided(observed.results_of(*_DECIDING))
 
-    for result in observed.results_of(_CLUSTER_LOSS):
+    for result in observed.results_of(Tag.CLUSTER_LOSS):
         if result.verdict is Verdict.PASSED:
             fact = "after the loss of a cluster, the service of the failover plan was back in time"
             yield RunAnswer(ShortAnswer.YES, fact, basis_of(result))
@@ -63,7 +60,7 @@ def _rehearsed(observed: RunObservations, standbys: list[StandbyView]) -> Iterat
     # On a copy, a pod that crashes is ready, and nothing sends a request.
     clusters = {standby.pair.standby for standby in standbys}
     broken = [p for p in observed.problems_of("AVL-") if p.consequence is Consequence.BROKEN]
-    for problem in (*observed.problems_of("AVL-RUN-001"), *broken):
+    for problem in (*observed.problems_of(Tag.WORKLOAD_HEALTH), *broken):
         if problem.cluster in clusters:
             answer = observed.from_problem(ShortAnswer.NOT_KNOWN, problem)
             yield answer.within(f"on {problem.cluster}")
@@ -112,7 +109,11 @@ def _unconfirmed_controllers(
     """Yields "not known" for each route of a standby that may have no controller after a failover."""
     for standby in standbys:
         cluster = standby.pair.standby
-        results = [result for result in observed.results_of(_ROUTES) if result.cluster == cluster]
+        results = [
+            result
+            for result in observed.results_of(Tag.ROUTE_CONTROLLERS)
+            if result.cluster == cluster
+        ]
         yield from undecided(results)
 
         scaled_up = {row.workload for row in standby.workloads}
@@ -153,7 +154,7 @@ def _without_standby(observed: RunObservations, model: ReportModel) -> RunAnswer
 
         return RunAnswer(ShortAnswer.NOT_APPLICABLE, "only one cluster was checked")
 
-    results = observed.results_of(STANDBY_REHEARSAL)
+    results = observed.results_of(Tag.STANDBY_REHEARSAL)
     codes = {result.reason_code for result in results}
     if codes == {ReasonCode.NOT_REQUESTED}:
         return not_known(results[0].reason)

@@ -17,6 +17,8 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pytest_k8sha.clusters.dependencies.graph import ALLOW_POLICY, DependencyMap, parts_of
 from pytest_k8sha.core import text_subjects
+from pytest_k8sha.core.catalogue.check_index import check_with
+from pytest_k8sha.core.catalogue.tags import Tag
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import EXCEPT_TENANT, PLATFORM, UNASSIGNED, ObjectRef, Verdict
 from pytest_k8sha.core.reason_code import ReasonCode
@@ -192,7 +194,7 @@ class Scope:
                 kept.append(self._masked(finding, result.suite))
 
         hidden = [*groups[Relation.OTHER], *groups[Relation.UNKNOWN]]
-        if result.check == exposure.CHECK:
+        if result.check == check_with(Tag.NEIGHBOUR_ACCESS):
             kept += exposure.findings(groups[Relation.OTHER], self.own_namespaces, self.owners)
 
         narrowed = replace(

@@ -9,12 +9,13 @@ from collections.abc import Collection, Iterable
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.catalogue.check_index import check_with
+from pytest_k8sha.core.catalogue.tags import Tag
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import PLATFORM, Verdict
 from pytest_k8sha.results.fields import read
 from pytest_k8sha.results.model import ClusterView, ReportModel, Result
-from pytest_k8sha.results.ownership import exposure
 from pytest_k8sha.results.ownership.owners import (
     APPLIED_FACT,
     TEAMS_FACT,
@@ -249,7 +250,7 @@ def may_hide(model: ReportModel, check: str, cluster: str, subject: str) -> bool
     if any(result.left_out for result in results):
         return True
     # Only a filtered report has such a finding.
-    if check == exposure.CHECK and subject.startswith("Namespace "):
+    if check == check_with(Tag.NEIGHBOUR_ACCESS) and subject.startswith("Namespace "):
         return any(result.verdict is Verdict.FAILED for result in results)
 
     selections = {result.selection for result in results} or {model.selection}

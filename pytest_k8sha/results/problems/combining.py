@@ -10,6 +10,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.catalogue.check_index import check_with
+from pytest_k8sha.core.catalogue.tags import Tag
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import PLATFORM, ObjectRef, Purpose, Verdict
 from pytest_k8sha.core.text import one_line
@@ -28,7 +30,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.results.problems.model import Problem
 
 _DNS_PLACEMENT = {"single-replica", "replicas-colocated", "replicas-in-one-zone"}
-_DNS_CHECK = "AVL-DNS-001"
 
 
 def combine_problems(problems: Sequence[Problem], model: ReportModel) -> list[Problem]:
@@ -96,7 +97,7 @@ def _with_one_dns_problem(problems: list[Problem]) -> list[Problem]:
     """Combines what the check of the cluster DNS says about its pods with the problem of their workload."""
     # An outage must not be listed under the placement of the pods.
     working = [p for p in problems if p.cause != "dns-down"]
-    of_service = [p for p in working if p.checks == [_DNS_CHECK] and not p.parts]
+    of_service = [p for p in working if p.checks == [check_with(Tag.CLUSTER_DNS)] and not p.parts]
     of_workload = [p for p in problems if any(map(_is_dns_placement, p.parts or [p]))]
     if not of_service or len(of_workload) != 1:
         return problems

@@ -12,7 +12,6 @@ from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.experiments.backups import real_restores
 from pytest_k8sha.results.fields import Else, Number, RecordedVerdict, Words
 
-CHECK = "RST-COV-001"
 POINTS = "recovery points"
 EARLIER_RESTORES = "earlier restores"
 """A table next to `POINTS`, with the last real restores of its data that other records had."""

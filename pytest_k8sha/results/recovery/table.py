@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.core.catalogue.check_index import prefixes_of
+from pytest_k8sha.core.catalogue.check_index import check_with, prefixes_of
 from pytest_k8sha.core.catalogue.tags import Tag
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
@@ -18,7 +18,7 @@ from pytest_k8sha.results.labels import listed
 from pytest_k8sha.results.not_checked.missing_rights import missing_right
 from pytest_k8sha.results.recovery.entry import DataEntry, DataState
 from pytest_k8sha.results.recovery.restore_log import earlier_restores
-from pytest_k8sha.results.recovery.rows import CHECK, POINTS, PointRow, RestoreRow
+from pytest_k8sha.results.recovery.rows import POINTS, PointRow, RestoreRow
 from pytest_k8sha.results.shared_values import shared
 
 if TYPE_CHECKING:
@@ -81,7 +81,8 @@ class RecoveryTable:
 @shared
 def recovery_table(model: ReportModel) -> RecoveryTable:
     """Returns the table of all clusters of a report."""
-    results = [result for result in model.results if result.check == CHECK]
+    coverage = check_with(Tag.BACKUP_COVERAGE)
+    results = [result for result in model.results if result.check == coverage]
     results.sort(key=lambda result: result.started)
 
     misplaced = set(_workloads_with_data_outside_claims(model))

@@ -10,6 +10,8 @@ from itertools import chain, zip_longest
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import text_subjects
+from pytest_k8sha.core.catalogue.check_index import check_with, prefixes_of
+from pytest_k8sha.core.catalogue.tags import Tag
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.text import plural
@@ -18,11 +20,6 @@ from pytest_k8sha.results.dependencies.text import block_on_hang, depend_on
 from pytest_k8sha.results.labels import listed
 from pytest_k8sha.results.model import WORST_FIRST, ReportModel, Result, severity_rank
 from pytest_k8sha.results.rehearsals import rows
-from pytest_k8sha.results.rehearsals.check_ids import (
-    RECOVERY_CHECKS,
-    STANDBY_CREDENTIALS,
-    STANDBY_REHEARSAL,
-)
 from pytest_k8sha.results.shared_values import shared
 
 if TYPE_CHECKING:
@@ -30,8 +27,10 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.finding import Finding
 
 _ON_REQUEST = (*REHEARSALS, "AVL-UPG-")
-_CHECKS = (*_ON_REQUEST, "AVL-STA-", "AVL-USE-", "AVL-RUN-002", "AVL-RUN-003")
-_CLUSTER_LOSS = (STANDBY_REHEARSAL, STANDBY_CREDENTIALS, *RECOVERY_CHECKS)
+_CHECKS = (*_ON_REQUEST, "AVL-STA-", "AVL-USE-", Tag.READS_ALL_KINDS)
+_RECOVERY = (Tag.BACKUP_COVERAGE, "RST-CLU")
+"""The checks that say what is missing to rebuild a lost cluster."""
+_CLUSTER_LOSS = (Tag.STANDBY_REHEARSAL, Tag.STANDBY_CREDENTIALS, *_RECOVERY)
 _OPEN = (Verdict.FAILED, Verdict.INCONCLUSIVE)
 _COPY = "the copy"
 """The skipped subject under which checks list what a copy cannot know."""
@@ -102,7 +101,7 @@ def is_whole_run(model: ReportModel) -> bool:
     if loses_cluster(model):
         return True
     return _was_rehearsed(model.results) and all(
-        result.check.startswith(_CHECKS) for result in model.results
+        result.check.startswith(prefixes_of(*_CHECKS)) for result in model.results
     )
 
 
@@ -110,18 +109,18 @@ def is_whole_run(model: ReportModel) -> bool:
 def loses_cluster(model: ReportModel) -> bool:
     """Whether the run has the checks of `k8sha whatif --lose cluster`, and only checks of that command."""
     checks = {result.check for result in model.results}
-    has_recovery = any(check.startswith(RECOVERY_CHECKS) for check in checks)
-    is_whatif = all(check.startswith(_CHECKS + _CLUSTER_LOSS) for check in checks)
-    return STANDBY_REHEARSAL in checks and has_recovery and is_whatif
+    has_recovery = any(check.startswith(prefixes_of(*_RECOVERY)) for check in checks)
+    is_whatif = all(check.startswith(prefixes_of(*_CHECKS, *_CLUSTER_LOSS)) for check in checks)
+    return check_with(Tag.STANDBY_REHEARSAL) in checks and has_recovery and is_whatif
 
 
 def answers(model: ReportModel) -> list[WhatIfAnswer]:
     """Returns an answer for each cluster with a rehearsal, starting with the most failures."""
     clusters = [cluster for cluster in model.clusters if _was_rehearsed(cluster.results)]
-    checks: tuple[str, ...] = _CHECKS
+    checks = prefixes_of(*_CHECKS)
     if loses_cluster(model):
         clusters = [cluster for cluster in model.clusters if cluster.results]
-        checks += _CLUSTER_LOSS
+        checks += prefixes_of(*_CLUSTER_LOSS)
     clusters.sort(key=lambda cluster: -cluster.totals.failed)
 
     by_cluster = []

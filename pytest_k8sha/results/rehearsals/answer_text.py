@@ -6,13 +6,14 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.catalogue.check_index import check_with
+from pytest_k8sha.core.catalogue.tags import Tag
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.tables import aligned_table
 from pytest_k8sha.core.text import one_line, plural, printable, shorten
 from pytest_k8sha.results.dependencies.text import POSSIBLE
 from pytest_k8sha.results.labels import listed
 from pytest_k8sha.results.rehearsals.answer import Sentence, answers, loses_cluster
-from pytest_k8sha.results.rehearsals.check_ids import STANDBY_REHEARSAL
 from pytest_k8sha.results.rehearsals.heat_map import VERDICT_STATES, Column, Grid, HeatMap
 from pytest_k8sha.results.terminal.screen import COLUMNS, ScreenSection, wrap
 
@@ -38,7 +39,8 @@ _HEADING_WIDTH = 14
 def parts(model: ReportModel, priority: int, arguments: str = "") -> Iterator[ScreenSection]:
     """Yields the sentences, the heat map and the gaps of each cluster. The shortest versions have ``priority``.
     ``arguments`` is added to each suggested command."""
-    verdicts = {result.verdict for result in model.results if result.check == STANDBY_REHEARSAL}
+    standby = check_with(Tag.STANDBY_REHEARSAL)
+    verdicts = {result.verdict for result in model.results if result.check == standby}
     if loses_cluster(model) and verdicts == {Verdict.NOT_EVALUATED}:
         yield _growing([wrap(_NO_STANDBY)], priority)
 

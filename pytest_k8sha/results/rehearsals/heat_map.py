@@ -8,6 +8,8 @@ from dataclasses import dataclass, field
 from enum import IntEnum
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.catalogue.check_index import check_with
+from pytest_k8sha.core.catalogue.tags import Tag
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.text import plural
 from pytest_k8sha.results.rehearsals import rows
@@ -16,7 +18,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.results.model import Result
 
 _REST = "worst of"
-_NODE_LOSSES = "AVL-WIF-002"
 
 
 class State(IntEnum):
@@ -158,7 +159,8 @@ def _columns(result: Result) -> Iterator[Column]:
         for cell in affected.values():
             if cell.state >= State.ACCEPTED:  # only these stand for a finding
                 state = max(state, cell.state)
-        yield Column(row.action, [row.scenario], result.check == _NODE_LOSSES, state, affected)
+        is_node_loss = result.check == check_with(Tag.NODE_REHEARSAL)
+        yield Column(row.action, [row.scenario], is_node_loss, state, affected)
 
 
 def _cells(result: Result) -> defaultdict[tuple[str, str], dict[str, Cell]]:

@@ -6,6 +6,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.catalogue.check_index import check_with
+from pytest_k8sha.core.catalogue.tags import Tag
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.text import plural
 from pytest_k8sha.results import copies
@@ -14,7 +16,6 @@ from pytest_k8sha.results.labels import left_behind, listed
 from pytest_k8sha.results.not_checked import gaps, missing_rights
 from pytest_k8sha.results.not_checked.reasons import by_reason
 from pytest_k8sha.results.rehearsals import answer
-from pytest_k8sha.results.rehearsals.check_ids import STANDBY_REHEARSAL
 from pytest_k8sha.results.terminal import releases
 from pytest_k8sha.results.terminal.priorities import ESSENTIAL, EXPLANATION, EXTRA, status
 from pytest_k8sha.results.terminal.screen import ScreenSection, cut, first_sentences, wrap
@@ -116,7 +117,7 @@ class Notices:
         open_results = [result for result in self.model.results if is_open(result)]
         stopped = [r for r in open_results if r.check.startswith("AVL-WIF-") and not r.findings]
         if stopped:
-            is_standby = stopped[0].check == STANDBY_REHEARSAL
+            is_standby = stopped[0].check == check_with(Tag.STANDBY_REHEARSAL)
             subject = "the standby was" if is_standby else "losses and drains were"
             yield status(f"{subject} not rehearsed: {stopped[0].reason}", 3)
 
@@ -182,7 +183,7 @@ class Notices:
 
         if answer.is_whole_run(self.model):
             # The rehearsal of a standby runs on every cluster, and a primary is not expected to be one.
-            results = [r for r in results if r.check != STANDBY_REHEARSAL]
+            results = [r for r in results if r.check != check_with(Tag.STANDBY_REHEARSAL)]
 
         selected = {name for run in self.model.runs for name in run.selected_tests if name}
         return [r for r in results if not r.check or _test_name(r.current_nodeid) in selected]

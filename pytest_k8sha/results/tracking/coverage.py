@@ -7,6 +7,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import text_subjects
 from pytest_k8sha.core.access import connections
+from pytest_k8sha.core.catalogue.check_index import check_with
+from pytest_k8sha.core.catalogue.tags import Tag
 from pytest_k8sha.core.finding import NOT_APPLICABLE
 from pytest_k8sha.core.model import PLATFORM, ObjectRef, Verdict
 from pytest_k8sha.core.upgrade import finding_texts
@@ -20,8 +22,6 @@ if TYPE_CHECKING:
 
 WORKLOAD_KINDS = frozenset({"Deployment", "StatefulSet"})
 _JUDGED = frozenset({Verdict.PASSED, Verdict.FAILED})
-_WORKLOAD_CHECK = "AVL-WRK-001"
-"""The check that has one subject for each workload that should run."""
 
 
 def all_kept(result: Result) -> bool:
@@ -213,7 +213,8 @@ class Workloads:
         """The number of workloads that should run, whether the record names them or not."""
         self.started = ""
 
-        listing = next((r for r in results if r.check == _WORKLOAD_CHECK and r.findings), None)
+        check = check_with(Tag.WORKLOAD_LIST)
+        listing = next((r for r in results if r.check == check and r.findings), None)
         if listing:
             self._read_listing(listing)
         if not self.complete:

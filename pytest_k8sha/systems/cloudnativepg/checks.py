@@ -68,6 +68,7 @@ BACKUPS_FAIL = "cloudnativepg-backups-fail"
             absorbs=["no-backup"],
         )
     ],
+    tags=["database-backup"],
 )
 def check_backups(cluster: ConnectedCluster, namespaces: list[str], judge: Judge) -> None:
     """The check passes if a CloudNativePG Cluster archives its WAL, its last backup succeeded and is

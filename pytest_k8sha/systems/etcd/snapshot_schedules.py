@@ -58,6 +58,7 @@ _OPERATED_BY_VENDOR = frozenset({"openshift-azure-operator", "openshift-backplan
     ],
     reads=["cronjobs.batch", "jobs.batch", "namespaces", "nodes", "pods"],
     needs_cluster="the nodes of the control plane",
+    tags=["datastore-backup"],
 )
 def check_schedule(cluster: ConnectedCluster, judge: Judge, restore_plan: RestorePlan) -> None:
     """The check passes if a CronJob saves a snapshot on a control plane node, and has succeeded recently. It does not

@@ -52,7 +52,7 @@ if TYPE_CHECKING:
             object="cluster",
         ),
     ],
-    tags=["usage"],
+    tags=["usage", "load-rehearsal"],
 )
 def judge_load(
     judge: Judge,

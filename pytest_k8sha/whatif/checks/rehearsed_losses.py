@@ -79,6 +79,7 @@ class Sweeps:
         *_OF_LOSSES,
     ],
     on_copy="rehearsal",
+    tags=["zone-rehearsal"],
 )
 def judge_zones(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
     """Loses each zone of a copy in turn, and lets the scheduler place the replacements.
@@ -198,6 +199,7 @@ def judge_zones(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
     controls=REDUNDANCY,
     causes=[Cause("lost-with-node"), Cause("replicas-colocated", code=_COLOCATED), *_OF_LOSSES],
     on_copy="rehearsal",
+    tags=["node-rehearsal"],
 )
 def judge_nodes(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
     """Loses each node of a copy in turn. Nodes with the same labels, taints, size, pods and
@@ -223,6 +225,7 @@ def judge_nodes(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
     controls=REDUNDANCY,
     causes=[Cause("lost-in-upgrade"), *_OF_DRAINS, Cause("too-few-nodes", code="too-few-nodes")],
     on_copy="rehearsal",
+    tags=["drain-rehearsal"],
 )
 def judge_upgrade(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
     """Cordons, drains and uncordons each node of a copy, without a surge node.
@@ -274,6 +277,7 @@ def judge_upgrade(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None
         *_OF_LOSSES,
     ],
     on_copy="rehearsal",
+    tags=["selected-rehearsal"],
 )
 def judge_selected(judge: Judge, sweep: Sweep, whatif: WhatIf, namespaces: Sequence[str]) -> None:
     """Rehearses each `--lose` and `--drain` separately.

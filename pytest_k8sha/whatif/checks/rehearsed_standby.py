@@ -97,6 +97,7 @@ def _cause(code: str, title: str, about: str = "", absorbs: Sequence[str] = ()) 
     ],
     reads=[*permissions.ROUTES, "cronjobs.batch", "secrets"],
     on_copy="rehearsal",
+    tags=["standby-rehearsal"],
 )
 def judge_standby(
     judge: Judge,

@@ -67,6 +67,7 @@ _FOR_OUTAGES = (
         ),
     ],
     on_copy="rehearsal",
+    tags=["new-pod-rehearsal"],
 )
 def judge_future_pods(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> None:
     """Starts one pod on the copy for each CronJob, for each workload that an autoscaler has scaled
@@ -141,7 +142,7 @@ def judge_future_pods(judge: Judge, sweep: Sweep, namespaces: Sequence[str]) -> 
     ],
     reads=["leases.coordination.k8s.io"],
     on_copy="rehearsal",
-    tags=["assumed-by-rehearsals"],
+    tags=["assumed-by-rehearsals", "recovery-dependencies"],
 )
 def judge_outages(judge: Judge, cluster: Cluster, sweep: Sweep, namespaces: Sequence[str]) -> None:
     """Says what keeps running and what cannot come back without each registry, each webhook for

@@ -7,12 +7,13 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from pytest_k8sha.core.catalogue.check_index import check_with, prefixes_of
+from pytest_k8sha.core.catalogue.tags import Tag
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.runtime.unexpected_errors import describe_unexpected
 from pytest_k8sha.plugin.collection.bundled_suites import runs_only_suites, runs_whole_suite
 from pytest_k8sha.plugin.item_state import case_of
-from pytest_k8sha.results.rehearsals.check_ids import STANDBY_REHEARSAL
 from pytest_k8sha.whatif.copies import Copies
 from pytest_k8sha.whatif.selection import (
     DEFAULT_REHEARSALS,
@@ -24,8 +25,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.plugin.session import Session
 
-_SELECTED_SCENARIOS = "AVL-WIF-004"
-_READ_ALL_KINDS = ("AVL-RUN-002", "AVL-RUN-003", STANDBY_REHEARSAL)
+_READ_ALL_KINDS = (Tag.READS_ALL_KINDS, Tag.STANDBY_REHEARSAL)
 """These reuse the lists of the copy, so they run after it has read them."""
 _COPIES = pytest.StashKey[Copies]()
 
@@ -153,9 +153,9 @@ class CopyLifecycle:
         case = case_of(item)
         if case is None or case.spec is None:
             return False
-        if case.spec.id == _SELECTED_SCENARIOS:
+        if case.spec.id == check_with(Tag.SELECTED_REHEARSAL):
             return bool(self._whatif.lost_nodes or self._whatif.drain)
-        return case.spec.id in DEFAULT_REHEARSALS
+        return case.spec.id in prefixes_of(*DEFAULT_REHEARSALS)
 
 
 def _is_settled(cluster: Cluster) -> bool:
@@ -167,12 +167,12 @@ def _is_settled(cluster: Cluster) -> bool:
 
 def _sends_dry_runs(item: pytest.Item) -> bool:
     case = case_of(item)
-    return bool(case and case.spec and case.spec.id in DRY_RUN_CHECKS)
+    return bool(case and case.spec and case.spec.id in prefixes_of(*DRY_RUN_CHECKS))
 
 
 def _reads_all_kinds(item: pytest.Item) -> bool:
     case = case_of(item)
-    return bool(case and case.spec and case.spec.id in _READ_ALL_KINDS)
+    return bool(case and case.spec and case.spec.id in prefixes_of(*_READ_ALL_KINDS))
 
 
 def _cluster_of(item: pytest.Item) -> str:

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from pytest_k8sha.core.catalogue.check_index import prefixes_of
 from pytest_k8sha.core.errors import LOG, K8shaError, NotEvaluated
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.reason_code import MissingPrerequisite, ReasonCode
@@ -35,7 +36,7 @@ class NightWithoutCopy:
 
     def pytest_k8sha_uses_copy(self, case: Case) -> None:
         """Raises `NotEvaluated` for a check that the run, which never writes, would answer on a copy."""
-        if _bundled_id(case) in DRY_RUN_CHECKS:
+        if _bundled_id(case) in prefixes_of(*DRY_RUN_CHECKS):
             raise copy_not_requested(self.session, ReasonCode.NEEDS_WRITE_ACCESS)
 
 
@@ -55,9 +56,11 @@ class DryRunChecks:
             return
 
         cases = [case for case in map(case_of, session.items) if case]
-        copied = {case.cluster for case in cases if _bundled_id(case) in DEFAULT_REHEARSALS}
+        copied = {
+            case.cluster for case in cases if _bundled_id(case) in prefixes_of(*DEFAULT_REHEARSALS)
+        }
         for case in cases:
-            if case.cluster in copied and _bundled_id(case) in DRY_RUN_CHECKS:
+            if case.cluster in copied and _bundled_id(case) in prefixes_of(*DRY_RUN_CHECKS):
                 case.item.stash[HAS_COPY] = True
 
     def pytest_k8sha_uses_copy(self, case: Case) -> bool:

@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 import yaml
 
+from pytest_k8sha.core.catalogue.check_index import prefixes_of
 from pytest_k8sha.core.errors import ApiError, WaitTimeout
 from pytest_k8sha.lint import fixes
 from pytest_k8sha.lint.engine import fixer
@@ -86,7 +87,10 @@ CASES: dict[str, tuple[str, list[dict[str, Any]]]] = {
 
 def test_every_fix_has_a_case() -> None:
     """The linter applies no other fixes than these."""
-    assert {fix for fix, _ in CASES.values()} - {""} == {*fixes.FIELD_FIXES, *fixes.CHECK_FIXES}
+    assert {fix for fix, _ in CASES.values()} - {""} == {
+        *fixes.FIELD_FIXES,
+        *prefixes_of(*fixes.CHECK_FIXES),
+    }
 
 
 def test_a_rollout_without_room_for_a_surge_pod_does_not_complete(lab: Lab) -> None:

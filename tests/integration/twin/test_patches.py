@@ -12,6 +12,7 @@ import yaml
 
 from pytest_k8sha import results as reports
 from pytest_k8sha.clusters.providers.local.programs import Finder
+from pytest_k8sha.core.catalogue.check_index import prefixes_of
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.core.model import Impact, Verdict
 from pytest_k8sha.core.runtime import processes
@@ -183,7 +184,7 @@ def test_without_programs_only_the_requested_rehearsals_are_inconclusive(home, t
         if result.verdict is not Verdict.NOT_EVALUATED
     }
     assert len(rehearsals) > len(evaluated)
-    assert evaluated == dict.fromkeys(DEFAULT_REHEARSALS, Verdict.INCONCLUSIVE)
+    assert evaluated == dict.fromkeys(prefixes_of(*DEFAULT_REHEARSALS), Verdict.INCONCLUSIVE)
 
 
 def test_the_script_resolves_the_rehearsed_problems_on_the_cluster(home, rehearsed):

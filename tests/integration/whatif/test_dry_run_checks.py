@@ -8,6 +8,7 @@ import pytest
 import yaml
 
 from pytest_k8sha import results as reports
+from pytest_k8sha.core.catalogue.check_index import prefixes_of
 from pytest_k8sha.core.model import Impact, Verdict
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.results.problems import problems
@@ -110,7 +111,7 @@ def model(request, source, tmp_path_factory):
     record = home.work / "record.jsonl"
 
     argv = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "--k8sha-whatif"]
-    argv += select(["AVL-WIF-002", "TEN-ACC-002", *DRY_RUN_CHECKS]).paths
+    argv += select(["AVL-WIF-002", "TEN-ACC-002", *prefixes_of(*DRY_RUN_CHECKS)]).paths
     argv += [f"--k8sha-cluster=prod=context,kubeconfig={source.state.kubeconfig}"]
     argv += [f"--k8sha-record={record}", *request.param]
     processes.run(argv, env=home.env, cwd=home.work, timeout=600, check=False)
@@ -150,7 +151,11 @@ def test_a_dry_run_fails_even_if_another_check_reports_its_binding(model):
 
 
 def test_the_other_checks_and_the_rehearsal_pass(model):
-    checks = {*DRY_RUN_CHECKS, "AVL-WIF-002"} - {"TEN-NSP-001", "TEN-HIJ-001", "TEN-NSP-002"}
+    checks = {*prefixes_of(*DRY_RUN_CHECKS), "AVL-WIF-002"} - {
+        "TEN-NSP-001",
+        "TEN-HIJ-001",
+        "TEN-NSP-002",
+    }
 
     for check in checks:
         result = result_of(model, check)

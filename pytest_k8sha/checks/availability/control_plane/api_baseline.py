@@ -49,6 +49,7 @@ def _has_enough_samples(probe: Probe) -> bool:
             object="cluster",
         )
     ],
+    tags=["reads-control-plane"],
 )
 def check_reads_and_writes(
     cluster: Cluster,

@@ -107,6 +107,7 @@ def validity_code(shown: Certificate, moment: datetime) -> str:
         Cause("certificate-expires", code="certificate-expires-soon"),
     ],
     reads=["leases.coordination.k8s.io"],
+    tags=["reads-control-plane"],
 )
 def check_certificates(cluster: ConnectedCluster, judge: Judge, goals: Mapping[str, float]) -> None:
     """The check reads the certificate of every known API server, etcd member (client and peer port),

@@ -137,6 +137,7 @@ def _with_selected_pods(cluster: Cluster, server: NameServer, labelled: list[Obj
     reads=permissions.WORKLOADS,
     on_copy="configuration",
     needs_cluster="pods and nodes",
+    tags=["cluster-dns"],
 )
 def judge_places(cluster: Cluster, judge: Judge) -> None:
     """The check requires two ready DNS server pods on different nodes, and in different zones if the

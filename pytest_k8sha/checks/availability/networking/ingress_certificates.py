@@ -231,6 +231,7 @@ def of(ingress: Object, controller: str = "") -> Iterator[TlsHost]:
     ],
     reads=[*permissions.WORKLOADS, *permissions.ROUTES, "secrets"],
     needs_cluster="certificates",
+    tags=["reads-uncopied-values"],
 )
 def check_hosts(
     cluster: ConnectedCluster, namespaces: list[str], judge: Judge, goals: Mapping[str, float]

@@ -66,6 +66,7 @@ if TYPE_CHECKING:
         *permissions.of_group("cronjobs jobs", "batch"),
     ],
     on_copy="configuration",
+    tags=["route-controllers"],
 )
 def check_backends(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
     """The Service and the port of each backend of an Ingress must exist.

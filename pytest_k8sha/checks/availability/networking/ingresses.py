@@ -56,6 +56,7 @@ def _retries_in(manifests: Manifests) -> Iterator[Finding]:
         )
     ],
     reads=[*permissions.WORKLOADS, *permissions.ROUTES],
+    tags=["reads-uncopied-values"],
 )
 def check_retries(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
     """The check only reads the retry configuration. A request that is routed to a lost pod must be

@@ -310,6 +310,7 @@ def check_built_in_admission(restarts: Restarts, judge: Judge) -> None:
         )
     ],
     on_copy="configuration",
+    tags=["pod-admission"],
 )
 def check_policies(restarts: Restarts, judge: Judge) -> None:
     """At the ceiling `observe`, a ValidatingAdmissionPolicy is evaluated if it has no parameters and
@@ -442,6 +443,7 @@ def check_room(restarts: Restarts, judge: Judge) -> None:
         "validatingwebhookconfigurations.admissionregistration.k8s.io",
     ],
     needs_cluster="pods and volumes",
+    tags=["reads-uncopied-values"],
 )
 def check_cold_start(cluster: Cluster, namespaces: list[str], judge: Judge) -> None:
     """The check follows three kinds of dependency: a fail-closed webhook must admit a pod; a pod
@@ -481,6 +483,7 @@ def check_cold_start(cluster: Cluster, namespaces: list[str], judge: Judge) -> N
         )
     ],
     reads=["secrets"],
+    tags=["connects"],
 )
 def check_images(registries: Registries, restarts: Restarts, judge: Judge) -> None:
     """The check runs only with `--check-registry`. The value `all` allows every host that an image or

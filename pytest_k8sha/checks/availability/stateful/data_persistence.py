@@ -122,6 +122,7 @@ def _is_below(folder: str, path: str) -> bool:
             "{object} did not get the data back after a pod was replaced",
         )
     ],
+    tags=["data-without-claim"],
 )
 def check_data_persistence(
     cluster: Cluster, current_inventory: Inventory, thresholds: Thresholds, judge: Judge

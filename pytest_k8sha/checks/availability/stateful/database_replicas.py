@@ -148,6 +148,7 @@ def _lagging_after_restart(database: Database, replica: str, members: int) -> di
             "database-replica-writable", "loss", "{object} {has|have} a replica that accepts writes"
         )
     ],
+    tags=["not-for-every-database"],
 )
 def check_read_only_replicas(databases: list[Database], judge: Judge) -> None:
     """The check tries to write to each replica, which must refuse.
@@ -231,6 +232,7 @@ def _refuses_write(database: PodDatabase, member: str, table: str) -> bool:
             "{object} {has|have} a Service that does not lead to the right members",
         )
     ],
+    tags=["not-for-every-database"],
 )
 def check_services(databases: list[Database], judge: Judge) -> None:
     """The check covers each Service for the database's port whose role is known in one of these ways:

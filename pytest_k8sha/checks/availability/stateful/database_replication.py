@@ -56,7 +56,7 @@ def found(
     controls=CONTROLS,
     requires=["nodes:real"],
     causes=[Cause("database-not-replicated")],
-    tags=["assumed-by-rehearsals", "database-replica"],
+    tags=["assumed-by-rehearsals", "database-replica", "replication"],
 )
 def check_replication(databases: list[Database], judge: Judge) -> None:
     """k8sha lists the processes of each container whose image, command or port suggests a database,

@@ -48,6 +48,7 @@ __all__ = ["WARM_UP", "autoscalers", "replicas", "selectors", "stateful_services
     on_manifests=lambda manifests: replicas(manifests.inventory, 2, manifests),
     causes=[Cause("single-replica")],
     on_copy="configuration",
+    tags=["workload-list"],
 )
 def check_two_replicas(inventory: Inventory, judge: Judge) -> None:
     """The fix for a Deployment sets three replicas, or `minReplicas: 3`, and adds a budget and spread

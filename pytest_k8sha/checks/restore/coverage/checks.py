@@ -153,7 +153,7 @@ _SCHEDULE_DUMPS = (
     ],
     on_copy="configuration",
     needs_cluster="all claims, volumes and backup schedules",
-    tags=["backup"],
+    tags=["backup", "backup-coverage"],
 )
 def check_coverage(
     cluster: Cluster, namespaces: list[str], judge: Judge, restore_plan: RestorePlan

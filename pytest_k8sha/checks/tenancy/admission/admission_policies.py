@@ -371,7 +371,7 @@ def _why_admitted(cluster: ConnectedCluster, attempt: Attempt) -> list[tuple[str
     reads=permissions.VALIDATION,
     on_copy="configuration",
     on_manifests=tenancy_rules.operations,
-    tags=["reads-add-ons"],
+    tags=["reads-add-ons", "admission-policies"],
 )
 def judge_operations(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Tenant]) -> None:
     """Reads which operations each policy and webhook matches in a tenant's namespace. Sends them no

@@ -176,7 +176,7 @@ def _selector_pair(*matching: dict[str, Any]) -> tuple[list[dict[str, Any]], lis
         Cause("excess-permissions", code="exempt-label-allowed"),
     ],
     on_copy="admission",
-    tags=["reads-add-ons"],
+    tags=["reads-add-ons", "admission-policies"],
 )
 def judge_exemptions(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Reads the selectors of admission policies, their bindings, webhooks, Kyverno's

@@ -57,6 +57,7 @@ MOST_SEVERE = ("privileged", "hostNetwork", "hostPID", "hostIPC", "hostPath volu
     promises=["pod-security"],
     causes=[Cause("no-pod-security")],
     on_copy="pod-security",
+    tags=["pod-security-probe"],
 )
 def check_containers(cluster: ConnectedCluster, tenants: Sequence[Tenant], judge: Judge) -> None:
     """Sends a pod with each field that the baseline level forbids, as a dry run. As the positive
@@ -217,6 +218,7 @@ def judge_restricted(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[
             object="namespace",
         )
     ],
+    tags=["reads-control-plane"],
 )
 def judge_runtimes(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Tenant]) -> None:
     """Pod Security may exempt a RuntimeClass by its name. The check submits pods with `privileged`,

@@ -70,6 +70,7 @@ MAX_VERSION_LAG = 3
         ),
     ],
     on_copy="configuration",
+    tags=["pod-security-labels"],
 )
 def judge_labels(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Each namespace must enforce the promised level, audit and warn at the restricted level, and

@@ -43,6 +43,7 @@ CONTROLLER_DEADLINE = 60.0
     controls=controls.POD_SECURITY,
     causes=[Cause("no-pod-security")],
     on_copy="pod-security",
+    tags=["pod-by-controller"],
 )
 def judge_deployment(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Creates a Deployment with hostNetwork. Pod Security admits the Deployment and must deny its pods. A valid

@@ -38,6 +38,7 @@ if TYPE_CHECKING:
         ),
     ],
     on_copy="configuration",
+    tags=["quota-usage"],
 )
 def check_usage(
     cluster: Cluster, tenants: Sequence[Tenant], judge: Judge, k8sha_options: Options

@@ -100,7 +100,7 @@ CODES: dict[Admission, str] = {
         ),
     ],
     on_copy="configuration",
-    tags=["reads-add-ons"],
+    tags=["reads-add-ons", "network-policies"],
 )
 def judge_written(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Evaluates which connections between tenants the policies allow. The check sends no packets.

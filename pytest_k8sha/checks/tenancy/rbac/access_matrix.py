@@ -101,6 +101,7 @@ def anonymous(cluster: ConnectedCluster) -> Persona:
         ),
     ],
     on_copy="authorization",
+    tags=["neighbour-access"],
 )
 def judge_neighbours(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Tenant]) -> None:
     """Reviews the personas of a tenant, every ServiceAccount in its namespaces, and
@@ -190,6 +191,7 @@ def _namespaces_of(tenants: Sequence[Tenant]) -> list[str]:
     controls=controls.ACCESS_CONTROL,
     causes=[Cause("excess-permissions")],
     on_copy="authorization",
+    tags=["cluster-access"],
 )
 def judge_cluster_scope(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Tenant]) -> None:
     """Reviews the personas of a tenant, every ServiceAccount in its namespaces, and
@@ -456,6 +458,7 @@ def _source_of_binding(cluster: ConnectedCluster, grant: Sequence[ObjectRef]) ->
             object="cluster",
         )
     ],
+    tags=["reads-control-plane"],
 )
 def judge_requests(judge: Judge, tenants: Sequence[Tenant]) -> None:
     """Sends a real request of each verb (writes as dry runs) in the tenant's own namespace and in

@@ -171,6 +171,7 @@ IDENTITIES = (
     controls=controls.LEAST_PRIVILEGE,
     causes=[Cause("excess-permissions")],
     on_copy="authorization",
+    tags=["impersonation"],
 )
 def judge_impersonation(judge: Judge, tenants: Sequence[Tenant]) -> None:
     """Reviews whether a persona, or a ServiceAccount in the tenant's namespaces, may impersonate
@@ -393,6 +394,7 @@ NODE_SUBRESOURCES = (
     controls=controls.LEAST_PRIVILEGE,
     causes=[Cause("excess-permissions")],
     on_copy="authorization",
+    tags=["kubelet-access"],
 )
 def judge_nodes(judge: Judge, cluster: ConnectedCluster, tenants: Sequence[Tenant]) -> None:
     """No persona, and no ServiceAccount in the tenant's namespaces, may reach the kubelet API

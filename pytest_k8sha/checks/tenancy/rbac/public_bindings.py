@@ -46,6 +46,7 @@ if TYPE_CHECKING:
     causes=[Cause("excess-permissions")],
     reads=["serviceaccounts"],
     on_copy="authorization",
+    tags=["public-access"],
 )
 def judge_public(judge: Judge, cluster: ConnectedCluster) -> None:
     """The check needs no tenants. It reads the RoleBindings and ClusterRoleBindings of these public

@@ -149,6 +149,7 @@ def judge_visibility(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) 
     controls=controls.INFORMATION_DISCLOSURE,
     causes=[Cause("tenants-visible")],
     reads=[f"{resource}.{group}" for group, resource in sorted(HARMLESS)],
+    tags=["reads-uncopied-values"],
 )
 def judge_shared(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """Tenants may read classes of storage, ingress, priority and runtime, since their objects refer to them. The

@@ -120,6 +120,7 @@ def judge_fields(
     controls=controls.TRAFFIC_INTEGRITY,
     causes=[Cause("traffic-hijacking")],
     on_copy="admission",
+    tags=["external-ips"],
 )
 def judge_external_ips(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """A user of the tenant sets `externalIPs` in dry runs, on create and on update. The check

@@ -68,6 +68,7 @@ class _Use:
     ],
     reads=["persistentvolumes"],
     on_copy="configuration",
+    tags=["shared-storage"],
 )
 def judge_shared_storage(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> None:
     """The check resolves the volume of each claim, and each volume of a running pod, to its storage.

@@ -82,6 +82,7 @@ def _rollout_in(manifests: Manifests) -> Iterator[Finding]:
         ),
     ],
     on_copy="configuration",
+    tags=["fix-max-unavailable"],
 )
 def check_rolling_updates(inventory: Inventory, judge: Judge) -> None:
     """With `maxUnavailable: 0`, a rolling update needs room for one more pod. The default of 25% also

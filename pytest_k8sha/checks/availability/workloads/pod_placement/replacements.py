@@ -90,6 +90,7 @@ def replaceable(inventory: Inventory) -> Iterator[Finding]:
         )
     ],
     on_copy="configuration",
+    tags=["fix-taints-policy"],
 )
 def check_replaceable(inventory: Inventory, judge: Judge) -> None:
     """- Two required constraints can exclude each other: with 18 replicas on six nodes in three zones,
