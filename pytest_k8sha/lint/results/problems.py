@@ -82,7 +82,7 @@ def _recorded(finding: LintFinding) -> Finding:
     The finding of a check is the same as on a cluster. That of a lint rule is named by its object and field.
     """
     if finding.outcome is not None:
-        return Finding(**vars(finding.outcome), purpose=finding.purpose)
+        return replace(finding.outcome, purpose=finding.purpose)
     ref = finding.object or ObjectRef.for_name(finding.path, "File")
     subject = f"{ref} {without_indexes(finding.field)}".strip()
     return Finding(
