@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 import re
+from collections.abc import Callable, Iterable
 from fractions import Fraction
 from functools import lru_cache
 
@@ -39,6 +40,18 @@ def _parse(text: str) -> Fraction:
     number, exponent, suffix = match.groups()
     scale = Fraction(10) ** int(exponent[1:]) if exponent else _FACTORS[suffix or ""]
     return Fraction(number) * scale
+
+
+def strictest(
+    limits: Iterable[tuple[str, str | float]],
+    choose: Callable[[Fraction, Fraction], Fraction] = min,
+) -> dict[str, Fraction]:
+    """Merges pairs of a resource and a quantity. If a resource occurs several times, ``choose`` says which counts."""
+    merged: dict[str, Fraction] = {}
+    for resource, text in limits:
+        value = parse(text)
+        merged[resource] = choose(value, merged.get(resource, value))
+    return merged
 
 
 def format_quantity(value: Fraction) -> str:

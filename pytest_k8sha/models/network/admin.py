@@ -193,10 +193,6 @@ class AdminPolicy:
             changes[direction.lower()] = [rule for rule in rules if rule]
         return replace(self, spec=self.spec.model_copy(update=changes))
 
-    def only(self, direction: Direction) -> AdminPolicy:
-        """Returns a copy with the rules of only one direction."""
-        return self.with_rules(lambda side, rule: rule if side == direction else None)
-
     def __str__(self) -> str:
         default_kind = "BaselineAdminNetworkPolicy" if self.baseline else "AdminNetworkPolicy"
         return f"{self.kind or default_kind} {self.name}"

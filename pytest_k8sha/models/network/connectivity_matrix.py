@@ -126,8 +126,6 @@ class ProbeResult:
     detail: str = ""
     latency: float | None = None
     source_ip: str = ""
-    by: str = ""
-    """The pod whose server got the nonce, as NAMESPACE/NAME."""
 
 
 @dataclass(frozen=True)

@@ -263,13 +263,6 @@ class Policy(BaseModel):
         for direction in DIRECTIONS:
             rules = [keep(rule) for rule in self.rules(direction)]
             changes[direction.lower()] = [rule for rule in rules if rule]
-        return self._with_spec(changes)
-
-    def only(self, direction: Direction) -> Policy:
-        """Returns a copy that isolates only one direction."""
-        return self._with_spec({"policy_types": [direction]})
-
-    def _with_spec(self, changes: Mapping[str, Any]) -> Policy:
         return self.model_copy(update={"spec": self.spec.model_copy(update=changes)})
 
     def __str__(self) -> str:

@@ -159,24 +159,6 @@ class TenantConnections:
         namespaces = (space for tenant in self.tenants for space in tenant.namespaces)
         return {**self.rules.notes(namespaces, external=False), **self.assumptions}
 
-    @property
-    def not_understood(self) -> dict[str, list[str]]:
-        """The names of the unevaluated policies by namespace. Cluster-wide policies have the empty namespace."""
-        return grouped(
-            (policy.namespace, policy.name)
-            for policy in self.rules.unevaluated
-            if not policy.external
-        )
-
-    def undecided(self, *tenants: TenantPods) -> list[str]:
-        """Returns the names of the unevaluated policies that are cluster-wide or in a namespace of these tenants."""
-        by_namespace = self.not_understood
-        names = list(by_namespace.get("", ()))
-        for tenant in tenants:
-            for namespace in tenant.namespaces:
-                names += by_namespace.get(namespace.name, ())
-        return names
-
     def unused(self) -> Iterator[tuple[Policy, str]]:
         """The tenants' policies that select no pod, and why."""
         pods = []

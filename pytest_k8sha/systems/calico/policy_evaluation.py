@@ -83,13 +83,10 @@ SPEC_FIELDS = {
     "ingress",
     "egress",
     "selector",
-    "namespaceSelector",
     "serviceAccountSelector",
     "performanceHints",
-    "doNotTrack",
-    "preDNAT",
-    "applyOnForward",
 }
+GLOBAL_FIELDS = {*SPEC_FIELDS, "applyOnForward", "doNotTrack", "namespaceSelector", "preDNAT"}
 RULE_FIELDS = {
     "action",
     "protocol",
@@ -338,7 +335,7 @@ class Calico(NetworkPlugin):
                     [selects, Unknown(f"{name}, whose tier {_tier_of(obj)} does not exist")]
                 )
 
-            doubts = unknown_fields(spec, SPEC_FIELDS, name)
+            doubts = unknown_fields(spec, GLOBAL_FIELDS, name)
             if doubts:
                 return _undecidable_policy(name, all_of([selects, doubts[0]]))
 
@@ -457,10 +454,15 @@ def _validate(rule: Object) -> None:
     for entity in (rule.get("source") or {}, rule.get("destination") or {}):
         _entity_selector(entity, "")
         parse(entity.get("notSelector") or "")
-        ports = (*(entity.get("ports") or ()), *(entity.get("notPorts") or ()))
-        needs_protocol = any(protocol or str(port).replace(":", "").isdecimal() for port in ports)
-        if needs_protocol and protocol not in {*PROTOCOLS, *PROTOCOLS.values()}:
+        if lacks_protocol(entity, protocol):
             raise ValueError("a rule with ports needs the protocol TCP, UDP or SCTP")
+
+
+def lacks_protocol(entity: Object, protocol: str) -> bool:
+    """Whether a source or destination has ports, but its rule has no protocol with ports. A named port needs none."""
+    ports = (*(entity.get("ports") or ()), *(entity.get("notPorts") or ()))
+    needs_protocol = any(protocol or str(port).replace(":", "").isdecimal() for port in ports)
+    return needs_protocol and protocol not in {*PROTOCOLS, *PROTOCOLS.values()}
 
 
 def invalid_values(rule: Object) -> Iterator[tuple[str, object]]:

@@ -27,28 +27,19 @@ from pytest_k8sha.systems.calico.network_addons import GROUPS
 from pytest_k8sha.systems.calico.objects import matches, selector_mistakes
 from pytest_k8sha.systems.calico.policy_evaluation import (
     ENTITY_FIELDS,
+    GLOBAL_FIELDS,
     ICMP,
     PROTOCOL_NAMES,
     RULE_FIELDS,
+    SPEC_FIELDS,
     invalid_values,
+    lacks_protocol,
 )
 
 KINDS = ("NetworkPolicy", "GlobalNetworkPolicy")
 ACTIONS = ("Allow", "Deny", "Log", "Pass")
 _PORT_REMEDY = "write a port from 1 to 65535, a range such as '80:90', or a name"
 _PROTOCOL_REMEDY = f"use one of {', '.join(PROTOCOL_NAMES)}, or the number of a protocol"
-PORT_PROTOCOLS = {"TCP", "UDP", "SCTP", "6", "17", "132"}
-SPEC_FIELDS = {
-    "ingress",
-    "egress",
-    "order",
-    "performanceHints",
-    "selector",
-    "serviceAccountSelector",
-    "tier",
-    "types",
-}
-GLOBAL_FIELDS = {*SPEC_FIELDS, "applyOnForward", "doNotTrack", "namespaceSelector", "preDNAT"}
 
 
 @lint_rule(
@@ -188,14 +179,15 @@ def _rule_mistakes(rule: Object, at: FieldPath) -> Iterator[Finding]:
         location = at / name
         yield from unknown_fields(end, ENTITY_FIELDS, location, INVALID_POLICY)
         yield from selector_mistakes(end, location, INVALID_POLICY)
-        ports = [*(end.get("ports") or ()), *(end.get("notPorts") or ())]
-        if protocol not in PORT_PROTOCOLS and any(
-            protocol or str(port).replace(":", "").isdecimal() for port in ports
-        ):
+        if lacks_protocol(end, protocol):
             message = "port numbers need a protocol with ports"
             yield invalid("ports-without-protocol", location, message, "set protocol: TCP or UDP")
 
-        if ports and end.get("services") and name == "destination":
+        if (
+            (end.get("ports") or end.get("notPorts"))
+            and end.get("services")
+            and name == "destination"
+        ):
             yield invalid(
                 "ports-with-service",
                 location,

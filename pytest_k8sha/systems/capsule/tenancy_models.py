@@ -6,7 +6,7 @@ import copy
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.kubernetes.quantity import parse
+from pytest_k8sha.core.kubernetes.quantity import strictest
 from pytest_k8sha.extension import (
     ApiError,
     EnvironmentFailure,
@@ -141,15 +141,9 @@ class CapsuleModel(OperatedModel):
         if value_at(obj, "spec.resourceQuotas.scope") != "Namespace":
             quotas += value_at(obj, "spec.resourceQuotas.items") or []
 
-        lowest: dict[str, Fraction] = {}
-        for quota in quotas:
-            if "scopes" in quota or "scopeSelector" in quota:  # it limits only some objects
-                continue
-
-            for name, text in (quota.get("hard") or {}).items():
-                limit = parse(text)
-                lowest[name] = min(limit, lowest.get(name, limit))
-        return lowest
+        # A quota with scopes limits only some objects.
+        unscoped = [quota for quota in quotas if not quota.keys() & {"scopes", "scopeSelector"}]
+        return strictest(limit for quota in unscoped for limit in (quota.get("hard") or {}).items())
 
     def is_inherited(self, tenant: Tenant, obj: Object) -> bool:  # noqa: ARG002 - the signature of NamespaceGroups
         return bool(labels_of(obj).keys() & {MANAGED_BY, CREATED_BY, *GENERATED})

@@ -43,7 +43,14 @@ from pytest_k8sha.models.network.enforcers import (
 from pytest_k8sha.models.network.kubernetes_steps import CompiledPolicy, KubernetesPolicies
 from pytest_k8sha.models.network.policy import DIRECTIONS, Direction, Selector
 from pytest_k8sha.models.network.steps import AllowRule, OrderedRule, Steps, without_source
-from pytest_k8sha.systems.cilium.policy_rules import RULE_LISTS, has_rules_for, rejections
+from pytest_k8sha.systems.cilium.policy_rules import (
+    ENTITIES,
+    PEERS,
+    RULE_LISTS,
+    SPEC_FIELDS,
+    has_rules_for,
+    rejections,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
@@ -54,11 +61,6 @@ NAMESPACE_LABELS = "io.cilium.k8s.namespace.labels."
 ACCOUNT = "io.cilium.k8s.policy.serviceaccount"
 CLUSTER = "io.cilium.k8s.policy.cluster"
 ENTITIES_WITH_PODS = {"all", "cluster", "cluster-mesh"}
-OTHER_ENTITIES = re.compile(
-    r"world(-ipv[46])?|host|remote-node|kube-apiserver|init|ingress|unmanaged|health|none"
-)
-PEERS = ("Endpoints", "Entities", "CIDR", "CIDRSet", "Nodes", "Groups", "Services", "FQDNs")
-SPEC_FIELDS = {*RULE_LISTS, "endpointSelector", "enableDefaultDeny", "description", "labels", "log"}
 SETTINGS = (
     "enable-policy",
     "policy-audit-mode",
@@ -344,7 +346,7 @@ class Cilium(NetworkPlugin):
         if isinstance(entry, str):
             if kind == "CIDR":
                 return all_of([within(end, [entry]), self._cidrs_match_pods])
-            if entry not in ENTITIES_WITH_PODS and not OTHER_ENTITIES.fullmatch(entry):
+            if entry not in ENTITIES:
                 raise ValueError(f"unknown entity {entry}")
             return entry in ENTITIES_WITH_PODS
 

@@ -34,13 +34,9 @@ SPEC_FIELDS = {
     "labels",
     "log",
 }
-SOURCES = [
-    f"from{kind}" for kind in ("Endpoints", "Entities", "CIDR", "CIDRSet", "Nodes", "Groups")
-]
-TARGETS = [
-    f"to{kind}"
-    for kind in ("Endpoints", "Entities", "CIDR", "CIDRSet", "Nodes", "Groups", "Services", "FQDNs")
-]
+PEERS = ("Endpoints", "Entities", "CIDR", "CIDRSet", "Nodes", "Groups", "Services", "FQDNs")
+SOURCES = [f"from{kind}" for kind in PEERS if kind not in {"Services", "FQDNs"}]
+TARGETS = [f"to{kind}" for kind in PEERS]
 ENTITIES = {
     "all",
     "cluster",

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.kubernetes.quantity import parse
+from pytest_k8sha.core.kubernetes.quantity import strictest
 from pytest_k8sha.extension import (
     ApiError,
     Object,
@@ -118,13 +118,10 @@ class HncModel(OperatedModel):
         tenant.cluster.delete_namespace(tenant.namespace, wait=False)
 
     def total_quota(self, tenant: Tenant) -> dict[str, Fraction]:
-        lowest: dict[str, Fraction] = {}
+        limits: list[tuple[str, str]] = []
         for quota in tenant.cluster.resource(API_VERSION, QUOTA).list(tenant.namespace):
-            hard = value_at(quota, "spec.hard") or {}
-            for name, text in hard.items():
-                limit = parse(text)
-                lowest[name] = min(limit, lowest.get(name, limit))
-        return lowest
+            limits += (value_at(quota, "spec.hard") or {}).items()
+        return strictest(limits)
 
     def is_inherited(self, tenant: Tenant, obj: Object) -> bool:
         """Returns whether HNC manages an object.

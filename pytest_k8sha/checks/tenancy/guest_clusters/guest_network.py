@@ -25,9 +25,9 @@ from pytest_k8sha.experiments.connections.probing.agnhost import (
     SILENT,
     Agent,
     Lane,
-    dial,
     dialled,
 )
+from pytest_k8sha.experiments.connections.probing.dial import echo
 from pytest_k8sha.models.network.endpoints import Namespace, Pod
 
 if TYPE_CHECKING:
@@ -59,9 +59,7 @@ class Site:
     def probe(self, targets: Sequence[Site]) -> list[str]:
         """Returns the `outcome` of a connection to each target."""
         token = nonce("echo")
-        paths = [
-            dial(site.target.ip, PORT, "http", f"echo?msg={token}".encode()) for site in targets
-        ]
+        paths = [echo(site.target.ip, PORT, "TCP", token) for site in targets]
         return [
             outcome(lane, token)
             for lane in Agent(self.client, self.source, PORT).batch(paths, DIAL_TIMEOUT)

@@ -60,11 +60,6 @@ class Settled:
     per_table: list[float] = field(default_factory=list)
     """The duration of each probe round in seconds."""
 
-    @property
-    def kept(self) -> bool:
-        """Whether every connection with an expectation is proved to behave as the policies specify."""
-        return not self.table.differences and not self.table.unproved
-
 
 def settle(
     eyes: ConnectivityProber,

@@ -26,8 +26,8 @@ from pytest_k8sha.core.kubernetes.pod_status import (
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.network.addresses import join_host_port
 from pytest_k8sha.core.wait import eventually, parallel_map
-from pytest_k8sha.experiments.connections.probing.agnhost import Agent, Lane, dial
-from pytest_k8sha.experiments.connections.probing.dial import Server, new_nonce
+from pytest_k8sha.experiments.connections.probing.agnhost import Agent, Lane
+from pytest_k8sha.experiments.connections.probing.dial import Server, echo, new_nonce
 from pytest_k8sha.experiments.connections.probing.probe_pods import (
     CONTROL,
     ProbePods,
@@ -293,13 +293,8 @@ def _probe_until_ready(
                 due = began + (LANES - line.room) * TICK
                 line.listen_until(due)
                 token = new_nonce()
-                if line.room % 2:
-                    protocol = "TCP"
-                    path = dial(ip, CONTROL, "http", f"echo?msg={token}".encode())
-                else:
-                    protocol = "UDP"
-                    path = dial(ip, CONTROL, "udp", f"echo {token}".encode())
-                sent[protocol].append((token, line.send(path)))
+                protocol = "TCP" if line.room % 2 else "UDP"
+                sent[protocol].append((token, line.send(echo(ip, CONTROL, protocol, token))))
             line.listen(CONNECT_TIMEOUT)
     return sent
 

@@ -20,7 +20,7 @@ from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.errors import FileProblems, NotEvaluated
 from pytest_k8sha.core.kubernetes.conditions import condition
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
-from pytest_k8sha.core.kubernetes.quantity import format_quantity, parse
+from pytest_k8sha.core.kubernetes.quantity import format_quantity, parse, strictest
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.wait import wait_at_most
 from pytest_k8sha.models.network import endpoints, evaluate, policy
@@ -179,18 +179,16 @@ def _quota_values(
 
 def _lowest_quota_values(cluster: Cluster, namespace: str, path: str) -> dict[str, Fraction]:
     """Returns the lowest value of each resource, because a request must fit into every quota."""
-    lowest: dict[str, Fraction] = {}
+    limits = []
     for quota in cluster.resource("v1", "ResourceQuota").list(namespace):
         # A quota with scopes counts only some of the pods.
         if quota["spec"].get("scopes") or quota["spec"].get("scopeSelector"):
             continue
 
         for key, value in (value_at(quota, path) or {}).items():
-            quantity = parse(value)
             # In a quota, "cpu" is short for "requests.cpu". The spec may use either.
-            for resource in {key, ALIASES.get(key, key)}:
-                lowest[resource] = min(quantity, lowest.get(resource, quantity))
-    return lowest
+            limits += [(key, value), (ALIASES.get(key, key), value)]
+    return strictest(limits)
 
 
 def _judge_network(

@@ -118,9 +118,7 @@ class ConnectivityProber:
             if nonces[cell] in arrived:
                 pod, client_ip = arrived[nonces[cell]]
                 detail = f"no answer with the nonce came back, but {pod} logged it"
-                observations[cell] = ProbeResult(
-                    ConnectionOutcome.REACHED, detail, None, client_ip, pod
-                )
+                observations[cell] = ProbeResult(ConnectionOutcome.REACHED, detail, None, client_ip)
             elif errors:
                 detail = f"no answer, and the server's log cannot be read: {errors[0]}"
                 observations[cell] = ProbeResult(ConnectionOutcome.UNSEEN, detail)
@@ -174,9 +172,14 @@ def question(cell: Cell, nonce: str) -> str:
     """Returns the request path that makes the agent probe a cell."""
     if cell.ask is Ask.DNS:
         return dial(cell.host, cell.port, "udp", dns_question(nonce))
-    if cell.protocol != TCP:
-        return dial(cell.host, cell.port, cell.protocol.lower(), f"echo {nonce}".encode())
-    return dial(cell.host, cell.port, "http", f"echo?msg={nonce}".encode())
+    return echo(cell.host, cell.port, cell.protocol, nonce)
+
+
+def echo(host: str, port: int, protocol: str, nonce: str) -> str:
+    """Returns the request path that makes the agent send a nonce to a server, which logs it and sends it back."""
+    if protocol == TCP:
+        return dial(host, port, "http", f"echo?msg={nonce}".encode())
+    return dial(host, port, protocol.lower(), f"echo {nonce}".encode())
 
 
 def dns_question(nonce: str) -> bytes:

@@ -8,7 +8,7 @@ from fractions import Fraction
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.kubernetes.objects import name_of
-from pytest_k8sha.core.kubernetes.quantity import parse
+from pytest_k8sha.core.kubernetes.quantity import strictest
 from pytest_k8sha.core.kubernetes.quota_scopes import (
     ORDINARY,
     PodTraits,
@@ -56,15 +56,8 @@ def quotas(cluster: ConnectedCluster, namespace: str) -> list[Quota]:
 def quota_of(item: Mapping[str, Any]) -> Quota:
     """Converts a ResourceQuota object."""
     spec = item.get("spec") or {}
-    status = item.get("status") or {}
-    hard: dict[str, Fraction] = {}
-    # A quota may have both names of a resource.
-    for name, amount in (spec.get("hard") or {}).items():
-        _narrow(hard, {ALIASES.get(name, name): amount}, min)
-
-    used = {}
-    for name, amount in (status.get("used") or {}).items():
-        used[ALIASES.get(name, name)] = parse(amount)
+    hard = _amounts(spec.get("hard"))
+    used = _amounts((item.get("status") or {}).get("used"))
 
     scopes = scopes_of(spec)
     classes: set[str] = set()
@@ -73,6 +66,11 @@ def quota_of(item: Mapping[str, Any]) -> Quota:
             classes |= scope.values
 
     return Quota(name_of(item), hard, used, bool(scopes), frozenset(classes), scopes)
+
+
+def _amounts(quantities: Mapping[str, str] | None) -> dict[str, Fraction]:
+    """A quota may have both names of a resource."""
+    return strictest((ALIASES.get(name, name), text) for name, text in (quantities or {}).items())
 
 
 def left(quotas: Iterable[Quota], *resources: str) -> Fraction | None:
@@ -96,16 +94,13 @@ def unbounded(quotas: Iterable[Quota], resource: str) -> list[PodTraits]:
 class Bounds:
     """The strictest bounds of all LimitRanges of a namespace for one type, by resource.
 
-    ``least``, ``most``, ``ratio``, ``default`` and ``request`` stand for the fields min, max,
-    maxLimitRequestRatio, default and defaultRequest. ``names`` are those of the LimitRanges.
+    ``least``, ``most``, ``ratio`` and ``default`` stand for the fields min, max, maxLimitRequestRatio and default.
     """
 
     least: dict[str, Fraction] = field(default_factory=dict)
     most: dict[str, Fraction] = field(default_factory=dict)
     ratio: dict[str, Fraction] = field(default_factory=dict)
     default: dict[str, Fraction] = field(default_factory=dict)
-    request: dict[str, Fraction] = field(default_factory=dict)
-    names: list[str] = field(default_factory=list)
 
     def small(self, resource: str) -> Fraction:
         """Returns the `SMALL` size of a resource, moved into the allowed range."""
@@ -115,25 +110,17 @@ class Bounds:
 
 def bounds(cluster: ConnectedCluster, namespace: str, kind: str = "Container") -> Bounds:
     """Reads the limit ranges of a namespace; ``kind`` is Container, Pod or PersistentVolumeClaim."""
-    merged = Bounds()
-    for limits in cluster.snapshot.current("v1", "LimitRange", namespace):
-        for item in limits["spec"].get("limits") or []:
-            if item.get("type") != kind:
-                continue
+    items = []
+    for limit_range in cluster.snapshot.current("v1", "LimitRange", namespace):
+        limits = limit_range["spec"].get("limits") or []
+        items += [item for item in limits if item.get("type") == kind]
 
-            merged.names.append(name_of(limits))
-            _narrow(merged.least, item.get("min"), max)
-            _narrow(merged.most, item.get("max"), min)
-            _narrow(merged.ratio, item.get("maxLimitRequestRatio"), min)
-            _narrow(merged.default, item.get("default"), min)
-            _narrow(merged.request, item.get("defaultRequest"), min)
-    return merged
+    def values(key: str) -> list[tuple[str, str]]:
+        return [pair for item in items for pair in (item.get(key) or {}).items()]
 
-
-def _narrow(
-    limits: dict[str, Fraction], quantities: Mapping[str, str] | None, strictest: Any
-) -> None:
-    """Merges quantities into ``limits``. ``strictest`` is ``min`` or ``max``, and chooses between two values."""
-    for resource, text in (quantities or {}).items():
-        value = parse(text)
-        limits[resource] = strictest(limits[resource], value) if resource in limits else value
+    return Bounds(
+        least=strictest(values("min"), max),
+        most=strictest(values("max")),
+        ratio=strictest(values("maxLimitRequestRatio")),
+        default=strictest(values("default")),
+    )

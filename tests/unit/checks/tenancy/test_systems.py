@@ -5,15 +5,9 @@ from __future__ import annotations
 import pytest
 
 from pytest_k8sha.models.admission.admission_rules import AdmissionRule
-from pytest_k8sha.models.network.endpoints import Namespace
-from pytest_k8sha.models.network.openings import TenantPods
-from pytest_k8sha.models.network.rules import Rules
-from pytest_k8sha.models.network.tenant_connections import TenantConnections
-from pytest_k8sha.models.network.unevaluated import Unevaluated
 from pytest_k8sha.models.rbac import grants, rbac_public
 from pytest_k8sha.models.rbac.access_types import Pair
 from pytest_k8sha.models.tenants.discovery import namespace_owners
-from tests.unit.models.network.test_reachability import reachability_of
 
 ADD_ONS = """argocd flux-system ingress-nginx traefik monitoring logging velero external-secrets external-dns
 minio capsule-system hnc-system vault keda knative-serving istio-ingress cattle-system fleet-local calico-apiserver
@@ -46,11 +40,3 @@ def test_the_remedy_for_a_webhook_names_the_setting_of_each_engine() -> None:
     assert cause is not None
     assert "Kyverno: failureAction Enforce" in cause[1]
     assert "Gatekeeper: enforcementAction deny" in cause[1]
-
-
-def test_unevaluated_policies_are_listed_for_the_given_tenants() -> None:
-    policies = [Unevaluated("own", "shop"), Unevaluated("other", "bank"), Unevaluated("global")]
-    rules = Rules([], [], [*policies, Unevaluated("firewall", "shop", external=True)])
-    shop = TenantPods("shop", (Namespace("shop"),), ())
-    connections = TenantConnections([shop], rules, reachability_of(rules, [shop]))
-    assert connections.undecided(shop) == ["global", "own"]

@@ -251,6 +251,26 @@ def test_a_declared_visitor_may_reach_its_port():
     assert open_connections(network) == {("lab", "bank/ledger", "TCP 5432")}
 
 
+def test_a_workload_that_may_be_open_is_named_beside_one_that_is_open():
+    """An exception for the certain opening must not hide what could not be decided."""
+    bank = tenant("bank", "ledger", "vault")
+    ledger = {"matchLabels": {"app": "ledger"}}
+    from_shop = {"from": [{"namespaceSelector": {"matchLabels": {"name": "shop"}}}]}
+    from_lab = {"from": FROM_LAB}
+    network = connections(
+        default_deny("lab"),
+        policy("bank", "ledger", podSelector=ledger, ingress=[from_lab]),
+        policy("bank", "others", podSelector={}, ingress=[from_shop]),
+        tenants=(LAB, bank),
+        relabelling={"lab": "alice"},
+    )
+
+    findings = judged(network).findings
+    verdicts = {f.verdict for f in findings if f.subject == "tenant lab → tenant bank"}
+
+    assert verdicts == {Verdict.FAILED, Verdict.INCONCLUSIVE}
+
+
 def test_a_declared_visitor_that_reaches_other_ports_fails():
     network = with_lab_as_visitor({"from": FROM_LAB})
 

@@ -117,7 +117,9 @@ def test_a_look_that_shows_all_kept_is_given_another_one(fake_clock: None) -> No
         lifted=lifted,
         timeout=20,
     )
-    assert (found.rounds, found.stable, found.kept) == (3, True, True)
+    assert (found.rounds, found.stable) == (3, True)
+    assert not found.table.differences
+    assert not found.table.unproved
 
 
 def test_the_probe_timeout_grows_and_never_shrinks() -> None:
