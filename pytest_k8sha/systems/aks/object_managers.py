@@ -1,16 +1,9 @@
 """Recognizes the add-ons that AKS reconciles."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
-from pytest_k8sha.extension import ObjectManager, labels_of
+from pytest_k8sha.extension import Object, ObjectManager, labels_of
 from pytest_k8sha.models.workloads.managers import add_on_mode
 from pytest_k8sha.models.workloads.namespaces import is_managed
 from pytest_k8sha.systems.aks import AKS
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Object
 
 _NAMESPACES = ("", "kube-system", "gatekeeper-system", "tigera-operator")
 """Where AKS installs add-ons, besides the namespaces that only it uses."""

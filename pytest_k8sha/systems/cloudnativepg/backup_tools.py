@@ -17,6 +17,7 @@ from pytest_k8sha.systems.cloudnativepg.checks import (
     last_success,
 )
 from pytest_k8sha.systems.cloudnativepg.recovery_points import ScheduledBackup
+from pytest_k8sha.systems.cloudnativepg.replicas import is_replica
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Object
@@ -85,7 +86,7 @@ def _unscheduled(
     if any(objects.age(backup["metadata"]["creationTimestamp"]) < RECENT for backup in usable):
         reason = "it has a recent Backup, but no ScheduledBackup"
         return replace(answer, state=State.UNKNOWN, reason=reason)
-    if _is_replica(database):
+    if is_replica(database):
         reason = "it is a replica cluster, whose source may have the backups"
         return Coverage(claim, State.UNKNOWN, reason)
 
@@ -99,14 +100,6 @@ def _unscheduled(
             answer, reason=f"{answer.reason}, and no base backup to replay its archived WAL on"
         )
     return replace(answer, remedy=remedy)
-
-
-def _is_replica(database: Object) -> bool:
-    """A promoted Cluster keeps its section ``replica``."""
-    replica = value_at(database, "spec.replica") or {}
-    if "enabled" in replica:
-        return bool(replica["enabled"])
-    return bool(replica) and replica.get("primary") != (replica.get("self") or name_of(database))
 
 
 BACKUP_TOOLS = [BackupTool("CloudNativePG", _coverage, _is_claim_of_cluster, GROUP)]

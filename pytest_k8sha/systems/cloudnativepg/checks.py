@@ -6,7 +6,7 @@ as well.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -78,16 +78,6 @@ def check_backups(cluster: ConnectedCluster, namespaces: list[str], judge: Judge
 
     A backup is *overdue* when it is older than the longest interval of its schedule plus half of
     that interval (at least 1 h, at most 12 h): 36 h for a daily schedule.
-    """
-    judge_clusters(judge, cluster, namespaces)
-
-
-def judge_clusters(
-    judge: Judge, cluster: ConnectedCluster, namespaces: Collection[str] = ()
-) -> None:
-    """Checks each Cluster, and finds the ScheduledBackups whose Cluster does not exist.
-
-    Raises `NotEvaluated` if the selected namespaces have no Cluster and no ScheduledBackup.
     """
 
     def by_database(kind: str) -> dict[tuple[str, str], list[Object]]:

@@ -1,8 +1,7 @@
-"""Checks Consul's config entries, whether they reached Consul, and its mesh gateways. Read-only."""
+"""Lists the checks of Consul, and checks its mesh gateways and whether its config entries reached it. Read-only."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -11,17 +10,15 @@ from pytest_k8sha.extension import (
     Cause,
     NotEvaluated,
     ObjectRef,
-    Problem,
     annotations_of,
     check,
     condition,
     redact_text,
-    resource_check,
     value_at,
 )
 from pytest_k8sha.models.workloads.model import require, subject
 from pytest_k8sha.models.workloads.ready_replicas import ready_replicas
-from pytest_k8sha.systems.consul import API_VERSION, GROUP, entries
+from pytest_k8sha.systems.consul import GROUP, entries, entry_checks
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import ConnectedCluster, Judge, Object
@@ -39,118 +36,6 @@ SYNCED = (
     "PeeringDialer",
 )
 REQUIRES = [f"kind:serviceintentions.{GROUP}"]
-
-
-@resource_check(
-    "TEN-CON-001",
-    "Every Consul ServiceIntentions is valid",
-    api_version=API_VERSION,
-    kind="ServiceIntentions",
-    severity="high",
-    why="Consul rejects the whole entry, so the service keeps its earlier intentions or the default policy.",
-    remedy="Correct the field that the finding names.",
-    plural="serviceintentions",
-    causes=[
-        Cause("consul-intentions-invalid", "exposed", "{object} {is|are} not valid for Consul")
-    ],
-)
-def check_intentions(intentions: Object) -> Iterator[Problem]:
-    """The check fails for:
-
-    - an entry without a source, and a source that has no name or is listed twice;
-    - a source with both `action` and `permissions`, or with neither a valid `action` nor
-      `permissions`;
-    - `permissions` for the destination `*`;
-    - a permission without a valid action, or with several paths, a relative path or an unknown
-      method.
-    """
-    yield from entries.intention_problems(intentions)
-
-
-@resource_check(
-    "TEN-CON-002",
-    "No Consul intention allows every service to reach every other",
-    api_version=API_VERSION,
-    kind="ServiceIntentions",
-    severity="medium",
-    why="Such an intention overrides a default policy that denies, for every tenant.",
-    remedy="Correct the field that the finding names.",
-    plural="serviceintentions",
-    causes=[
-        Cause("consul-allows-all", "exposed", "{object} {lets|let} every service reach every other")
-    ],
-)
-def check_wildcard(intentions: Object) -> Iterator[Problem]:
-    """An intention from `*` to `*` is accepted if its source and destination name the same Consul
-    namespace, other than `default` or `*`.
-    """
-    for index, source in enumerate(intentions["spec"].get("sources") or ()):
-        destination = intentions["spec"].get("destination") or {}
-        namespace = source.get("namespace")
-        is_named = namespace not in {None, "*", "default"}
-        is_one_namespace = is_named and namespace == destination.get("namespace")
-        are_wildcards = source.get("name") == "*" and destination.get("name") == "*"
-        allows_all = are_wildcards and source.get("action") == "allow"
-        if allows_all and not is_one_namespace:
-            remedy = "allow the connections that are needed, and then change the action to deny"
-            yield Problem(
-                "it allows * to reach *", "allows-all", f"spec.sources[{index}]", remedy=remedy
-            )
-
-
-@resource_check(
-    "FLT-CON-001",
-    "Every Consul ServiceResolver is valid, and its failover leads to other instances",
-    api_version=API_VERSION,
-    kind="ServiceResolver",
-    severity="high",
-    why="A failover is not used until the local instances have failed.",
-    remedy="Correct the field that the finding names.",
-    causes=[
-        Cause("consul-routing-invalid", "loss", "{object} {does|do} not route traffic as intended")
-    ],
-)
-def check_resolvers(resolver: Object) -> Iterator[Problem]:
-    """The check fails when a ServiceResolver:
-
-    - names a subset that it does not define;
-    - has a failover without a target, or one that leads only to the failed instances;
-    - sets fields that exclude each other, such as `redirect` and `failover`.
-    """
-    yield from entries.resolver_problems(resolver)
-
-
-@resource_check(
-    "FLT-CON-002",
-    "The weights of every Consul ServiceSplitter add up to 100",
-    api_version=API_VERSION,
-    kind="ServiceSplitter",
-    severity="high",
-    why="Consul rejects the entry, so traffic keeps its earlier shares.",
-    remedy="Correct the field that the finding names.",
-    causes=[Cause("consul-routing-invalid")],
-)
-def check_splitters(splitter: Object) -> Iterator[Problem]:
-    """The check also fails when two splits have the same destination."""
-    yield from entries.splitter_problems(splitter)
-
-
-@resource_check(
-    "FLT-CON-003",
-    "Every service that Consul exports has valid consumers",
-    api_version=API_VERSION,
-    kind="ExportedServices",
-    severity="high",
-    why="A peer cannot fail over to a service that is not exported to it.",
-    remedy="Correct the field that the finding names.",
-    plural="exportedservices",
-    causes=[Cause("consul-routing-invalid")],
-)
-def check_exports(exports: Object) -> Iterator[Problem]:
-    """Each service needs at least one consumer. Each consumer must name exactly one `peer`, `partition`
-    or `samenessGroup`, which cannot be `*`.
-    """
-    yield from entries.export_problems(exports)
 
 
 @check(
@@ -232,11 +117,11 @@ def _is_mesh_gateway(template: Object) -> bool:
 
 
 CHECKS = [
-    check_intentions,
-    check_wildcard,
-    check_resolvers,
-    check_splitters,
-    check_exports,
+    entry_checks.check_intentions,
+    entry_checks.check_wildcard,
+    entry_checks.check_resolvers,
+    entry_checks.check_splitters,
+    entry_checks.check_exports,
     check_synced,
     check_gateways,
 ]

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.checks.restore import volumes
@@ -64,19 +63,14 @@ def check_snapshots_restore(cluster: ConnectedCluster, restore_plan: Plan, judge
     the same namespace, and compares the files as RST-VOL-002 does. It then deletes both, including
     the underlying disk and snapshot, even if their classes would retain them.
     """
-    restore(judge, cluster, restore_plan.volumes)
-
-
-def restore(judge: Judge, cluster: ConnectedCluster, plans: Sequence[VolumePlan]) -> None:
-    """Tests each claim of the plan. Raises `NotEvaluated` if it names none."""
-    if not plans:
+    if not restore_plan.volumes:
         raise MissingPrerequisite(
             ReasonCode.NEEDS_RESTORE_PLAN,
             "the restore plan names no claim",
             remedy="name it in `volumes` of the restore plan",
         )
 
-    for plan in plans:
+    for plan in restore_plan.volumes:
         subject = Subject(
             f"claim {plan.namespace}/{plan.claim}", ObjectRef(CLAIM, plan.claim, plan.namespace)
         )

@@ -1,14 +1,7 @@
 """Recognizes managed add-ons. A self-managed add-on has the same labels, and is edited directly."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
-from pytest_k8sha.extension import ObjectManager
+from pytest_k8sha.extension import Object, ObjectManager
 from pytest_k8sha.systems.eks import EKS
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Object
 
 _SETTINGS = "the configuration values of its EKS add-on"
 

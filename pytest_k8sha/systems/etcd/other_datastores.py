@@ -1,16 +1,10 @@
 """Recognizes a self-managed control plane whose datastore is no etcd on its nodes, such as SQLite on k3s."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
 
-from pytest_k8sha.extension import annotations_of, labels_of, value_at
+from pytest_k8sha.extension import Object, annotations_of, labels_of, value_at
 from pytest_k8sha.models.nodes import node_roles
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Object
 
 FOLDERS = ("/var/lib/rancher/k3s", "/var/lib/k0s", "/var/snap/microk8s")
 """Where the distributions keep such a datastore."""

@@ -24,7 +24,7 @@ from pytest_k8sha.extension import (
 from pytest_k8sha.systems.etcd import snapshot_time
 
 if TYPE_CHECKING:
-    from pytest_k8sha.experiments.backups.plan import EtcdPlan, Objectives, Plan
+    from pytest_k8sha.experiments.backups.plan import Plan
     from pytest_k8sha.extension import ConnectedCluster, Judge
     from pytest_k8sha.systems.etcd.restore_result import Drill, ExaminedSnapshot
 
@@ -63,11 +63,7 @@ def check_snapshot_integrity(etcd_snapshot: ExaminedSnapshot, judge: Judge) -> N
     that listens on sockets in a private folder. `snapshot status` is not enough: it detects neither
     a changed byte in unused space nor a missing trailer.
     """
-    intact(judge, etcd_snapshot)
-
-
-def intact(judge: Judge, snapshot: ExaminedSnapshot) -> None:
-    """Checks that the snapshot's checksum matches, and that a trial restore produces a store with keys."""
+    snapshot = etcd_snapshot
     judge = about(judge, None)
     name = f"snapshot {snapshot.path.name}"
     checksum_problem = snapshot.integrity.problem
@@ -114,16 +110,10 @@ def check_snapshot_age(
 
     Without `foreign`, a snapshot from another cluster is rejected.
     """
-    current(judge, cluster, etcd_snapshot, restore_plan.etcd)
-
-
-def current(
-    judge: Judge, cluster: ConnectedCluster, snapshot: ExaminedSnapshot, plan: EtcdPlan
-) -> None:
-    """Checks that the snapshot is from this cluster and that its content is recent enough. Raises `NotEvaluated` if the
-    plan names no snapshot: one that the check takes itself would always pass."""
+    snapshot = etcd_snapshot
+    plan = restore_plan.etcd
     judge = about(judge, None)
-    if plan.snapshot is None:
+    if plan.snapshot is None:  # a snapshot that the check takes itself would always pass
         raise MissingPrerequisite(
             ReasonCode.NEEDS_RESTORE_PLAN,
             "no restore plan names a snapshot of etcd",
@@ -192,11 +182,7 @@ def check_restored_keys(etcd_drill: Drill, judge: Judge) -> None:
 
     A restore without a restart of the API servers is not tested.
     """
-    equal(judge, etcd_drill)
-
-
-def equal(judge: Judge, drill: Drill) -> None:
-    """Checks that every member's data match the snapshot, and that the snapshot matches its source."""
+    drill = etcd_drill
     judge = about(judge, None)
     if drill.source is not None:
         summary = str(
@@ -235,11 +221,7 @@ def check_watches_end(etcd_drill: Drill, judge: Judge) -> None:
     """The revision must be higher than before the failure, and an earlier watch must get a compaction
     error.
     """
-    ahead(judge, etcd_drill)
-
-
-def ahead(judge: Judge, drill: Drill) -> None:
-    """Checks that the revision is higher than before the disaster, and that an earlier watch ends with an error."""
+    drill = etcd_drill
     judge = about(judge, None)
     remedy = "restore with `--bump-revision 1000000000 --mark-compacted`"
     for member in drill.members:
@@ -287,11 +269,7 @@ def ahead(judge: Judge, drill: Drill) -> None:
     causes=[Cause("etcd-restore-fails")],
 )
 def check_list_consistency(etcd_drill: Drill, judge: Judge) -> None:
-    agreeing(judge, etcd_drill)
-
-
-def agreeing(judge: Judge, drill: Drill) -> None:
-    """Checks that every API server returns the same lists, from etcd and from its watch cache."""
+    drill = etcd_drill
     judge = about(judge, None)
     if not drill.servers:
         raise Inconclusive(drill.trouble or "no API server could be queried")
@@ -335,11 +313,7 @@ def check_workloads_recover(etcd_drill: Drill, judge: Judge) -> None:
 
     There, the original service account tokens are invalid, and the volume controllers are disabled.
     """
-    converging(judge, etcd_drill)
-
-
-def converging(judge: Judge, drill: Drill) -> None:
-    """Checks that the workloads from before the disaster run again, and that a new one can start."""
+    drill = etcd_drill
     judge = about(judge, None)
     remedy = "restart the controller managers and schedulers after the restore; read their logs"
 
@@ -426,16 +400,8 @@ def check_data_loss(etcd_drill: Drill, restore_plan: Plan, judge: Judge) -> None
     then not evaluated, and the data loss is recorded as "RPO with a snapshot that the drill made".
     If the plan sets an RPO, the check passes only with a snapshot of your own.
     """
-    little_lost(judge, etcd_drill, restore_plan.objectives)
-
-
-def little_lost(judge: Judge, drill: Drill, objectives: Objectives) -> None:
-    """Checks that the restored data are unaltered, and that the data loss is within the RPO.
-
-    A snapshot that the plan names predates the drill and has none of its writes, so its age is the RPO. A snapshot that
-    the drill took is seconds old regardless of the backup schedule, so the writes lost since then measure only the
-    restore.
-    """
+    drill = etcd_drill
+    objectives = restore_plan.objectives
     judge = about(judge, None)
     if isinstance(drill.loss, K8shaError):
         raise drill.loss
@@ -443,6 +409,7 @@ def little_lost(judge: Judge, drill: Drill, objectives: Objectives) -> None:
     loss.unaltered(judge, drill.loss)
     remedy = "take snapshots more often"
     if drill.source is None:
+        # The plan's snapshot predates the drill and has none of its writes, so its age is the RPO.
         # The drill uses the monotonic clock, and the snapshot's time is in seconds since the epoch.
         inject = drill.inject + Interval.exactly(clock.epoch() - clock.now())
         check_age(
@@ -454,6 +421,7 @@ def little_lost(judge: Judge, drill: Drill, objectives: Objectives) -> None:
             remedy,
         )
     else:
+        # The drill's snapshot is seconds old regardless of the schedule, so this measures only the restore.
         within(judge, OWN, drill.loss.rpo(drill.inject), objectives.rpo, remedy, name="RPO")
         if objectives.promised is not None:
             judge.require(reliability.RPO)
@@ -479,21 +447,16 @@ def check_recovery_time(etcd_drill: Drill, restore_plan: Plan, judge: Judge) -> 
     snapshot of another cluster (`foreign: true`), the RTO ends when the API serves the objects of
     the original cluster. The check is inconclusive if no request of the probe failed.
     """
-    soon_back(judge, etcd_drill, restore_plan.objectives)
-
-
-def soon_back(judge: Judge, drill: Drill, objectives: Objectives) -> None:
-    """Checks that the API is available again within the RTO, as measured by an open-loop probe."""
-    if drill.rto is None:
+    if etcd_drill.rto is None:
         raise Inconclusive(
             "no request of the probe failed during the restore, so there was no outage to measure"
         )
     within(
         about(judge, None),
         "RTO",
-        drill.rto,
-        objectives.rto,
+        etcd_drill.rto,
+        restore_plan.objectives.rto,
         "rehearse the restore, and have its commands ready",
     )
-    if drill.rta is not None:
-        drill.rta.measure(judge)
+    if etcd_drill.rta is not None:
+        etcd_drill.rta.measure(judge)

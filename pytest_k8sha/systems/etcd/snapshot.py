@@ -39,27 +39,22 @@ class Integrity:
     problem: str = ""
 
 
-def take(storage: Storage, target: Path, member: int = 0) -> None:
-    """Saves a snapshot of one member with ``etcdctl snapshot save``. Only the current user can read the file, because
-    it contains every Secret of the cluster.
+def take(storage: Storage, target: Path) -> None:
+    """Saves a snapshot of the first member with ``etcdctl snapshot save``. Only the current user can read the file,
+    because it contains every Secret of the cluster.
 
     Raises `Inconclusive` if the member returns no snapshot.
     """
     target.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     access = storage.access
-    command: list[str | Path] = [
-        storage.tools.program("etcdctl"),
-        "--endpoints",
-        access.urls[member],
-    ]
+    url = access.urls[0]
+    command: list[str | Path] = [storage.tools.program("etcdctl"), "--endpoints", url]
     command += ["--cacert", access.ca, "--cert", access.cert, "--key", access.key]
     command += commands.argv("--command-timeout 60s snapshot save {}", target)
     try:
         processes.run(command, timeout=_TIMEOUT)
     except ProgramFailed as error:
-        raise Inconclusive(
-            f"no snapshot could be taken of {access.urls[member]}: {error}"
-        ) from error
+        raise Inconclusive(f"no snapshot could be taken of {url}: {error}") from error
 
     target.chmod(0o600)
 

@@ -42,7 +42,6 @@ class Record:
     name: str
     properties: dict[str, str]
     location: FieldPath
-    prefix: str = ""
     is_explicit: bool = True
     """False for the host of an Ingress that has no annotation of external-dns."""
 
@@ -77,7 +76,7 @@ def annotated(
 ) -> Iterator[Record]:
     """Yields the records of a Service or an Ingress, or of the template of one at ``at``."""
     annotations = value_at(obj, "metadata.annotations") or {}
-    prefix, properties = _properties(annotations, prefixes)
+    properties = _properties(annotations, prefixes)
     names = _host_names(obj, properties)
     if properties.get("controller", "dns-controller") != "dns-controller":
         return  # the object is meant for another controller
@@ -85,16 +84,16 @@ def annotated(
     location = at / "metadata" / "annotations"
     normalized = [name.rstrip(".").lower() for name in names if name]
     for name in dict.fromkeys(normalized):
-        yield Record(name, properties, location, prefix, is_explicit=bool(properties))
+        yield Record(name, properties, location, is_explicit=bool(properties))
 
 
-def _properties(annotations: Object, prefixes: tuple[str, ...]) -> tuple[str, dict[str, str]]:
-    """Returns the first of the prefixes that is in use, and the annotations that have it, without it."""
+def _properties(annotations: Object, prefixes: tuple[str, ...]) -> dict[str, str]:
+    """Returns the annotations that have the first of the prefixes that is in use, without it."""
     for prefix in prefixes:
         keys = [key for key in annotations if key.startswith(prefix)]
         if keys and prefix:
-            return prefix, {key.removeprefix(prefix): str(annotations[key]) for key in keys}
-    return "", {}
+            return {key.removeprefix(prefix): str(annotations[key]) for key in keys}
+    return {}
 
 
 def _host_names(obj: Object, properties: dict[str, str]) -> list[str]:

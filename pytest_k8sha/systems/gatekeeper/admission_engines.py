@@ -15,19 +15,6 @@ GROUP = "constraints.gatekeeper.sh"
 TEMPLATE = ("templates.gatekeeper.sh", "ConstraintTemplate")
 
 
-def gatekeeper_rules(constraint: Object, namespace: Mapping[str, Any]) -> Iterator[EngineRule]:
-    """Yields the constraint as a rule, if it is enforced in the namespace with this metadata."""
-    spec = constraint.get("spec") or {}
-    match = spec.get("match") or {}
-    if spec.get("enforcementAction") not in {"dryrun", "warn"} and matches_namespace(
-        match, namespace
-    ):
-        name = f"{constraint['kind']} {constraint['metadata']['name']}"
-        yield EngineRule(
-            name, [match.get("labelSelector") or {}], [match.get("namespaceSelector") or {}]
-        )
-
-
 class Gatekeeper:
     """The `AdmissionEngine` for Gatekeeper."""
 
@@ -35,11 +22,21 @@ class Gatekeeper:
         return kind.group == GROUP or (kind.group, kind.kind) == TEMPLATE
 
     def rules(self, policy: Object, namespace: Mapping[str, Any]) -> Iterator[EngineRule]:
+        """Yields the code of a template, or a constraint that is enforced in the namespace with this metadata."""
         if policy["kind"] == "ConstraintTemplate":
             code = value_at(policy, "spec.targets")
             yield EngineRule(f"ConstraintTemplate {name_of(policy)}", [], [], code=code)
-        else:
-            yield from gatekeeper_rules(policy, namespace)
+            return
+
+        spec = policy.get("spec") or {}
+        match = spec.get("match") or {}
+        if spec.get("enforcementAction") not in {"dryrun", "warn"} and matches_namespace(
+            match, namespace
+        ):
+            name = f"{policy['kind']} {policy['metadata']['name']}"
+            yield EngineRule(
+                name, [match.get("labelSelector") or {}], [match.get("namespaceSelector") or {}]
+            )
 
 
 ADMISSION_ENGINES: list[AdmissionEngine] = [Gatekeeper()]

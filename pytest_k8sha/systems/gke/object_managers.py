@@ -1,16 +1,9 @@
 """Recognizes the add-ons that GKE reconciles."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
-from pytest_k8sha.extension import ObjectManager
+from pytest_k8sha.extension import Object, ObjectManager
 from pytest_k8sha.models.workloads.managers import add_on_mode
 from pytest_k8sha.models.workloads.namespaces import is_managed
 from pytest_k8sha.systems.gke import GKE
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Object
 
 
 def manager_of(obj: Object, service: str) -> ObjectManager | None:

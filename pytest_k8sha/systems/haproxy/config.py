@@ -129,13 +129,6 @@ class Section:
             )
         )
 
-    def options_of(self, server: Line) -> set[str]:
-        """Returns all options of a server. `has_option` is faster."""
-        texts = {text for line in self.all("default-server") for text in line.arguments} | {
-            *server.arguments[3:]
-        }
-        return {text for text in texts if text.startswith("no-") or self.has_option(server, text)}
-
     def __str__(self) -> str:
         return f"{self.kind} {self.name.removesuffix(':')}".strip()
 

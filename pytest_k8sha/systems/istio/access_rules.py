@@ -15,6 +15,7 @@ from pytest_k8sha.systems.istio.mesh_objects import (
     REFUSED,
     SECURITY,
     mesh_of,
+    selector_of,
     spec_of,
 )
 
@@ -36,10 +37,6 @@ OPEN_ACCESS = Rule(
 _PRINCIPAL = re.compile(r"([^/*]+)/ns/([^/*]+)/sa/[^/]+")
 _NEEDS_TOKEN = re.compile(r"[rR]equestPrincipals|request\.auth\.")
 _HTTP_FIELDS = {"hosts", "notHosts", "methods", "notMethods", "paths", "notPaths"}
-
-
-def selector_of(obj: Object) -> dict[str, str]:
-    return value_at(obj, "spec.selector.matchLabels") or {}
 
 
 @lint_rule(IGNORED, REFUSED, NEVER_MATCHES, OPEN_ACCESS, kinds=[(SECURITY, "AuthorizationPolicy")])

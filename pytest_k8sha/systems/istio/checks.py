@@ -21,10 +21,9 @@ from pytest_k8sha.extension import (
 )
 from pytest_k8sha.models.workloads.objects import subject
 from pytest_k8sha.models.workloads.results import require
-from pytest_k8sha.systems.istio.access_rules import selector_of
 from pytest_k8sha.systems.istio.cluster_rules import judge_kinds, scope_of, selected
 from pytest_k8sha.systems.istio.failover_checks import check_east_west_gateways, check_localities
-from pytest_k8sha.systems.istio.mesh_objects import NETWORKING, SECURITY, mesh_of
+from pytest_k8sha.systems.istio.mesh_objects import NETWORKING, SECURITY, mesh_of, selector_of
 from pytest_k8sha.systems.istio.service_meshes import remote_secrets
 
 if TYPE_CHECKING:

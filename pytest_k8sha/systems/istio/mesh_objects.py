@@ -60,6 +60,10 @@ def spec_of(obj: Mapping[str, Any]) -> Object:
     return obj.get("spec") or {}
 
 
+def selector_of(obj: Object) -> dict[str, str]:
+    return value_at(obj, "spec.selector.matchLabels") or {}
+
+
 def full_host(host: str, namespace: str) -> str:
     """Returns the qualified name of a host: ``web`` in ``shop`` is ``web.shop.svc.cluster.local``.
 

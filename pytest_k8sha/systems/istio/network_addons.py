@@ -1,17 +1,9 @@
 """The kinds of Istio that can override NetworkPolicies."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
-from pytest_k8sha.extension import NetworkAddon, PolicyEffect
+from pytest_k8sha.extension import NetworkAddon, Object, PolicyEffect
 from pytest_k8sha.models.network.addons import first_spec
 from pytest_k8sha.systems.istio import mesh_objects, policy_evaluation
-
-if TYPE_CHECKING:
-    from pytest_k8sha.core.kubernetes.objects import Object
-
-ROOT_NAMESPACES = policy_evaluation.ROOT_NAMESPACES
+from pytest_k8sha.systems.istio.policy_evaluation import ROOT_NAMESPACES
 
 
 def _is_mesh_wide(obj: Object) -> bool:

@@ -43,7 +43,7 @@ from pytest_k8sha.models.network.enforcers import (
     unknown_fields,
 )
 from pytest_k8sha.models.network.steps import AllowRule, OrderedRule, allow_all, without_source
-from pytest_k8sha.systems.istio.mesh_objects import is_enforced, spec_of
+from pytest_k8sha.systems.istio.mesh_objects import is_enforced, selector_of, spec_of
 from pytest_k8sha.systems.istio.policy_rules import AUTHENTICATED, WELL_FORMED, Filter, RuleReader
 
 if TYPE_CHECKING:
@@ -160,10 +160,6 @@ def _undiscovered(view: ClusterView, config_map: Object, root: str) -> set[str]:
         ) from error
 
 
-def _selector(obj: Object) -> Mapping[str, str]:
-    return (spec_of(obj).get("selector") or {}).get("matchLabels") or {}
-
-
 def _has_target(obj: Object) -> bool:
     return bool(spec_of(obj).get("targetRef") or spec_of(obj).get("targetRefs"))
 
@@ -202,7 +198,9 @@ class Istio(Mesh):
         for index in range(len(self._policies)):
             yield from self._rules(index, "http")
 
-        keys = {key for obj in (*self._policies, *self._authentications) for key in _selector(obj)}
+        keys = {
+            key for obj in (*self._policies, *self._authentications) for key in selector_of(obj)
+        }
         for key in (*keys, WAYPOINT):
             yield Comparison(Variable("target", "label", key), "exists")
 
@@ -290,7 +288,7 @@ class Istio(Mesh):
         indexes = []
         for home in sorted({self._settings.root, pod.namespace.name}):
             for index in self._by_namespace.get(home, ()):
-                if _selector(self._policies[index]).items() <= pod.labels.items():
+                if selector_of(self._policies[index]).items() <= pod.labels.items():
                     indexes.append(index)
         return indexes
 
@@ -325,7 +323,7 @@ class Istio(Mesh):
             for obj in self._authentications
             if obj["metadata"]["namespace"] in {home, self._settings.root}
         )
-        authentications = (obj for obj in nearby if _selector(obj).items() <= pod.labels.items())
+        authentications = (obj for obj in nearby if selector_of(obj).items() <= pod.labels.items())
         for obj in (
             *(self._policies[i] for i in indexes if not _has_target(self._policies[i])),
             *authentications,
@@ -437,7 +435,7 @@ class Istio(Mesh):
         """Returns the spec of the PeerAuthentication that applies at one level. Of several, that is the oldest."""
         for obj in self._authentications:
             if obj["metadata"]["namespace"] == namespace:
-                selector = _selector(obj)
+                selector = selector_of(obj)
                 if bool(selector) is for_workload and selector.items() <= pod.labels.items():
                     return spec_of(obj)
         return None

@@ -1,13 +1,6 @@
 """Recognizes the packaged components of k3s, and the manifests that k3s and RKE2 deploy from a directory."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
-from pytest_k8sha.extension import ObjectManager, annotations_of, labels_of
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Object
+from pytest_k8sha.extension import Object, ObjectManager, annotations_of, labels_of
 
 _ADDON = "k3s.cattle.io/v1, Kind=Addon"
 _PACKAGED = frozenset(

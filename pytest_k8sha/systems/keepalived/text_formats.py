@@ -73,14 +73,6 @@ class Instance:
     def password(self) -> str:
         return "".join(block.value("auth_pass") for block in self.block.all("authentication"))
 
-    @property
-    def scripts(self) -> dict[str, Block]:
-        return {
-            script.name: script
-            for script in self.root.all("vrrp_script")
-            if script.line < self.block.line
-        }
-
     def script(self, name: str) -> Block | None:
         """Returns the last script with this name above the instance."""
         definitions = self.root.all("vrrp_script", name)

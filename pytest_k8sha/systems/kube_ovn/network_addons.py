@@ -1,14 +1,7 @@
 """The kinds of Kube-OVN that can override NetworkPolicies."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
-from pytest_k8sha.extension import NetworkAddon, PolicyEffect
+from pytest_k8sha.extension import NetworkAddon, Object, PolicyEffect
 from pytest_k8sha.models.network.addons import first_spec
-
-if TYPE_CHECKING:
-    from pytest_k8sha.core.kubernetes.objects import Object
 
 
 def _subnet_filters(obj: Object) -> bool:

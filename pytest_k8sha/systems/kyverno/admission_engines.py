@@ -15,24 +15,30 @@ GROUP = "kyverno.io"
 _OPPOSITES = {"In": "NotIn", "NotIn": "In", "Exists": "DoesNotExist", "DoesNotExist": "Exists"}
 
 
-def kyverno_rules(policy: Object, namespace: Mapping[str, Any]) -> Iterator[EngineRule]:
-    """Yields the validating rules of a policy that are enforced in the namespace with this metadata."""
-    spec = policy["spec"]
-    for rule in spec.get("rules") or []:
-        validate = rule.get("validate") or {}
-        action = validate.get("failureAction") or spec.get("validationFailureAction") or ""
-        filters = _filters(rule.get("match"))
-        matches = [entry for entry in filters if matches_namespace(entry, namespace)]
-        if not (validate and action.lower() == "enforce" and matches):
-            continue
+class Kyverno:
+    """The `AdmissionEngine` for Kyverno."""
 
-        exclusions = _filters(rule.get("exclude"))
-        objects = _selectors("selector", matches, exclusions)
-        namespaces = _selectors("namespaceSelector", matches, exclusions)
-        only_new = _workloads(matches, "CREATE") - _workloads(matches, "UPDATE")
-        name = f"{policy['kind']} {policy['metadata']['name']}/{rule['name']}"
-        code = [rule.get("preconditions"), rule.get("celPreconditions"), validate]
-        yield EngineRule(name, objects, namespaces, tuple(sorted(only_new)), code)
+    def is_policy(self, kind: Kind) -> bool:
+        return kind.group == GROUP and kind.kind in {"ClusterPolicy", "Policy"}
+
+    def rules(self, policy: Object, namespace: Mapping[str, Any]) -> Iterator[EngineRule]:
+        """Yields the validating rules of a policy that are enforced in the namespace with this metadata."""
+        spec = policy["spec"]
+        for rule in spec.get("rules") or []:
+            validate = rule.get("validate") or {}
+            action = validate.get("failureAction") or spec.get("validationFailureAction") or ""
+            filters = _filters(rule.get("match"))
+            matches = [entry for entry in filters if matches_namespace(entry, namespace)]
+            if not (validate and action.lower() == "enforce" and matches):
+                continue
+
+            exclusions = _filters(rule.get("exclude"))
+            objects = _selectors("selector", matches, exclusions)
+            namespaces = _selectors("namespaceSelector", matches, exclusions)
+            only_new = _workloads(matches, "CREATE") - _workloads(matches, "UPDATE")
+            name = f"{policy['kind']} {policy['metadata']['name']}/{rule['name']}"
+            code = [rule.get("preconditions"), rule.get("celPreconditions"), validate]
+            yield EngineRule(name, objects, namespaces, tuple(sorted(only_new)), code)
 
 
 def _selectors(key: str, matches: list[Object], exclusions: list[Object]) -> list[Any]:
@@ -73,16 +79,6 @@ def _negated(selector: Object) -> Object:
         {**e, "operator": _OPPOSITES[e["operator"]]} for e in selector.get("matchExpressions") or []
     ]
     return {"matchExpressions": expressions + opposites}
-
-
-class Kyverno:
-    """The `AdmissionEngine` for Kyverno."""
-
-    def is_policy(self, kind: Kind) -> bool:
-        return kind.group == GROUP and kind.kind in {"ClusterPolicy", "Policy"}
-
-    def rules(self, policy: Object, namespace: Mapping[str, Any]) -> Iterator[EngineRule]:
-        return kyverno_rules(policy, namespace)
 
 
 ADMISSION_ENGINES: list[AdmissionEngine] = [Kyverno()]

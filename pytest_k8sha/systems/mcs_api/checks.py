@@ -240,28 +240,20 @@ def check_imports(fleet_overview: Overview, federation_plan: Plan, judge: Judge)
     no cluster, an id that no cluster of the fleet has or that several share, or a cluster whose
     exports cannot be read.
     """
-    judge_imports(judge, fleet_overview, federation_plan)
-
-
-def judge_imports(judge: Judge, fleet_state: Overview, plan: Plan) -> None:
-    """Checks that each import lists exactly the reachable clusters that export the service.
-
-    An incorrect import is polled for up to ``plan.propagation.within`` seconds: it may still list a cluster that has
-    just failed.
-    """
-    limit = plan.propagation.within
+    # An incorrect import is polled, because it may still list a cluster that has just failed.
+    limit = federation_plan.propagation.within
     surveys: list[FleetServices] = []
 
     def current_problems() -> dict[_Subject, str]:
-        surveys.append(look(fleet_state, plan))
-        return dict(_import_problems(surveys[-1], plan))
+        surveys.append(look(fleet_overview, federation_plan))
+        return dict(_import_problems(surveys[-1], federation_plan))
 
     try:
         problems = eventually(
             current_problems, timeout=limit, accept=lambda description: not description
         )
     except WaitTimeout:
-        problems = dict(_import_problems(surveys[-1], plan))
+        problems = dict(_import_problems(surveys[-1], federation_plan))
 
     survey = surveys[-1]
     for name, problem in survey.problems.items():
@@ -273,7 +265,7 @@ def judge_imports(judge: Judge, fleet_state: Overview, plan: Plan) -> None:
         )
 
     # An import without a problem passes only if each id that it lists is that of exactly one cluster that was read.
-    cluster_names = _names(survey, plan)
+    cluster_names = _names(survey, federation_plan)
     ids = {name: member.id for name, member in survey.members.items()}
     shared = {ids[name] for name in duplicates(ids)}
     for name, member in survey.members.items():

@@ -1,15 +1,9 @@
 """Whether the workloads of a ManifestWork have ready pods. The hub knows that only from status feedback."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.text import listed
-from pytest_k8sha.extension import NotEvaluated, Problem, condition, value_at
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Object
+from pytest_k8sha.extension import NotEvaluated, Object, Problem, condition, value_at
 
 _WORKLOADS = {"DaemonSet", "Deployment", "ReplicaSet", "StatefulSet"}
 _READY = ("readyreplicas", "availablereplicas", "numberready", "numberavailable")

@@ -3,16 +3,9 @@
 The namespace alone does not tell: administrators put their own objects into those of OpenShift too.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
 from pytest_k8sha.core.kubernetes.objects import group_of, name_of
 from pytest_k8sha.core.kubernetes.owners import owner_of
-from pytest_k8sha.extension import ObjectManager, annotations_of, labels_of
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Object
+from pytest_k8sha.extension import Object, ObjectManager, annotations_of, labels_of
 
 _NAME = "OpenShift"
 _OLM = ObjectManager(

@@ -165,8 +165,6 @@ ENGINE = Engine(
 class Postgres(PostgresDatabase):
     """A cluster whose members are the pods with the labels of a `Family`. ``server`` is the server's container."""
 
-    citus_group = ""
-
     def __init__(
         self,
         cluster: ConnectedCluster,
@@ -179,28 +177,25 @@ class Postgres(PostgresDatabase):
         super().__init__(cluster, ENGINE, namespace, name, {}, shard=citus_group)
         self.family = family
         self.server = server
-        self.citus_group = citus_group
 
     def __str__(self) -> str:
         name = f"PostgreSQL {self.namespace}/{self.name}"
-        if not self.citus_group:
+        if not self.shard:
             return name
-        return f"{name}, {CITUS} {self.citus_group}"
+        return f"{name}, {CITUS} {self.shard}"
 
     def pods(self) -> list[Object]:
         """Returns its current pods, sorted by name."""
         selector = f"{self.family.marks},{self.family.group}={self.name}"
-        if self.citus_group:
-            selector += f",{CITUS}={self.citus_group}"
+        if self.shard:
+            selector += f",{CITUS}={self.shard}"
         pods = self.cluster.resource("v1", "Pod").list(self.namespace, labels=selector)
         return sorted(pods, key=lambda pod: str(pod["metadata"]["name"]))
 
     def other_shards(self) -> list[Object]:
-        if not self.citus_group:
+        if not self.shard:
             return []
-        selector = (
-            f"{self.family.marks},{self.family.group}={self.name},{CITUS}!={self.citus_group}"
-        )
+        selector = f"{self.family.marks},{self.family.group}={self.name},{CITUS}!={self.shard}"
         return self.cluster.resource("v1", "Pod").list(self.namespace, labels=selector)
 
     def container(self, member: str) -> str:  # noqa: ARG002 - the same for all members

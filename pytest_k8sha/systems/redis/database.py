@@ -194,12 +194,6 @@ class RedisDatabase(RestorableDatabase):
             return dumps.digests(session, plan.only_database, like or {})
 
 
-def down_after(masters: list[str], run_id: str) -> int | None:
-    """Returns down-after-milliseconds of one primary, from the flattened reply to SENTINEL MASTERS."""
-    milliseconds = _monitored(masters, run_id).get("down-after-milliseconds")
-    return int(milliseconds) if milliseconds else None
-
-
 def _monitored(masters: list[str], run_id: str) -> dict[str, str]:
     """Returns the fields of the primary with this run id, or an empty dict.
 

@@ -1,13 +1,6 @@
 """Recognizes the objects of the charts that RKE2 installs."""
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
-from pytest_k8sha.extension import ObjectManager, annotations_of
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Object
+from pytest_k8sha.extension import Object, ObjectManager, annotations_of
 
 
 def manager_of(obj: Object, _service: str) -> ObjectManager | None:

@@ -1,16 +1,10 @@
 """The rules for the numbers of Ceph's daemons and copies."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
 
 from pytest_k8sha.checks.availability.stateful.storage import COPIES
-from pytest_k8sha.extension import Problem
+from pytest_k8sha.extension import Object, Problem
 from pytest_k8sha.systems.rook.fixes import DAEMONS
-
-if TYPE_CHECKING:
-    from pytest_k8sha.extension import Object
 
 
 def spec_problems(obj: Object) -> Iterator[Problem]:

@@ -160,14 +160,9 @@ def check_backup_age(object_stores: list[StoredBackups], judge: Judge) -> None:
 
     A store that cannot be read never passes.
     """
-    table(judge, object_stores)
-    fresh(judge, object_stores)
-
-
-def fresh(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
-    """Checks that the newest backup in each store is recent enough, by the store's own clock."""
+    judge.table("object stores", [_row(store) for store in object_stores])
     judge = about(judge, None)
-    for store in _readable(judge, stocks):
+    for store in _readable(judge, object_stores):
         plan = store.plan
         judge.measure(
             f"{plan.name}: clock of the store less ours",
@@ -214,14 +209,8 @@ def check_size(object_stores: list[StoredBackups], judge: Judge) -> None:
     full backups may be retained longer than incremental ones. With only one backup, the comparison
     with the usual size is skipped.
     """
-    large(judge, object_stores)
-
-
-def large(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
-    """Checks that the newest backup is not truncated: it has the plan's minimum size, and is not much smaller than
-    usual."""
     judge = about(judge, None)
-    for store in _readable(judge, stocks):
+    for store in _readable(judge, object_stores):
         if not store.items:
             judge.failed(store.plan.name, seen="it holds no backup", code="no-backup")
             continue
@@ -275,13 +264,8 @@ def check_retention(object_stores: list[StoredBackups], judge: Judge) -> None:
     store without a backup fails. A file below `min_size` does not count if it is empty or less than
     half as large as the newest.
     """
-    kept(judge, object_stores)
-
-
-def kept(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
-    """Checks that the backups cover the plan's retention period, without gaps."""
     judge = about(judge, None)
-    for store in _readable(judge, stocks):
+    for store in _readable(judge, object_stores):
         backups = _large_enough(store)
         too_small = len(store.items) - len(backups)
         note = f"; files that are too small to count (min_size): {too_small}" if too_small else ""
@@ -360,13 +344,8 @@ def check_protection(object_stores: list[StoredBackups], judge: Judge) -> None:
     can bypass a lock in GOVERNANCE mode. The result says so, and `compliance_mode: true` makes it a
     failure.
     """
-    protected(judge, object_stores)
-
-
-def protected(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
-    """Checks that encryption, versioning and object lock are enabled where the plan requires them."""
     judge = about(judge, None)
-    for store in _readable(judge, stocks):
+    for store in _readable(judge, object_stores):
         plan = store.plan
         care = store.care
         assert care is not None  # noqa: S101 - set where the store could be read
@@ -409,11 +388,6 @@ def protected(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
         if plan.locked:
             newest = store.items[-1] if store.items else None
             object_lock.judge_locks(judge, plan, care, newest, store.newest_lock)
-
-
-def table(judge: Judge, stocks: Iterable[StoredBackups]) -> None:
-    """Adds a table with one row per store to the report."""
-    judge.table("object stores", [_row(store) for store in stocks])
 
 
 def _row(store: StoredBackups) -> dict[str, str | int]:

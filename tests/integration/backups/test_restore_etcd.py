@@ -31,7 +31,7 @@ from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.experiments.backups.manifests.backup import Backup
 from pytest_k8sha.experiments.backups.manifests.restore import restore
-from pytest_k8sha.experiments.backups.plan import EtcdPlan
+from pytest_k8sha.experiments.backups.plan import EtcdPlan, RestorePlan
 from pytest_k8sha.experiments.probes.cluster_health import canary
 from pytest_k8sha.systems.etcd import foreign_snapshot, restore_checks, snapshot, trial
 from pytest_k8sha.systems.etcd import restore as drill
@@ -128,7 +128,7 @@ def examine(cluster, path):
 
 def run_check(check, *arguments):
     judge = Judge()
-    check(judge, *arguments)
+    check(*arguments, judge)
     return judge
 
 
@@ -293,7 +293,8 @@ def judge_age_with_future_lease(cluster, examined, lease):
     content = {**examined.content, key: KeyValue(key, value, 1, 1, 1, 0)}
 
     with_lease = dataclasses.replace(examined, content=content)
-    return run_check(restore_checks.current, cluster, with_lease, EtcdPlan(snapshot=examined.path))
+    plan = RestorePlan(etcd=EtcdPlan(snapshot=examined.path))
+    return run_check(restore_checks.check_snapshot_age, cluster, with_lease, plan)
 
 
 class TestSnapshotAge:
@@ -439,7 +440,7 @@ class TestForeignSnapshot:
     def test_the_loss_of_a_newer_workload_is_not_a_failure(self, foreign_restore):
         result = foreign_restore.result
 
-        judge = run_check(restore_checks.converging, result)
+        judge = run_check(restore_checks.check_workloads_recover, result)
 
         assert result.younger == [f"Deployment {foreign_restore.newer_namespace}/web"]
         assert judge.conclude()[0] is Verdict.PASSED, judge.findings
@@ -452,7 +453,12 @@ class TestForeignSnapshot:
     def test_its_origin_fails_unless_the_plan_allows_it(self, foreign, is_allowed, verdict):
         plan = EtcdPlan(snapshot=foreign.snapshot.path, foreign=is_allowed)
 
-        judge = run_check(restore_checks.current, foreign.cluster, foreign.snapshot, plan)
+        judge = run_check(
+            restore_checks.check_snapshot_age,
+            foreign.cluster,
+            foreign.snapshot,
+            RestorePlan(etcd=plan),
+        )
 
         assert judge.conclude()[0] is verdict, judge.findings
 
@@ -540,7 +546,7 @@ class TestRestoreIntoNewCluster:
         assert not sealing.binds_volumes(migration.target.state)
 
     def test_a_workload_that_had_no_pods_is_not_missing(self, migration):
-        judge = run_check(restore_checks.converging, migration.result)
+        judge = run_check(restore_checks.check_workloads_recover, migration.result)
 
         assert migration.result.workloads == 2
         assert migration.result.missing == []
@@ -558,7 +564,7 @@ class TestRestoreIntoNewCluster:
             migration.result, missing=["web has 0 ready pods"], obstacle=obstacle
         )
 
-        judge = run_check(restore_checks.converging, result)
+        judge = run_check(restore_checks.check_workloads_recover, result)
 
         assert judge.conclude()[0] is verdict
 

@@ -84,7 +84,7 @@ def test_a_bucket_that_is_not_there_or_closed_is_not_judged(s3: str) -> None:
         with pytest.raises(Inconclusive):
             S3(found).items()
         judge = Judge()
-        object_store.fresh(judge, object_store.look([found]))
+        object_store.check_backup_age(object_store.look([found]), judge)
         assert judge.conclude()[0] is Verdict.INCONCLUSIVE
 
 
@@ -98,7 +98,7 @@ def test_a_bucket_without_rights_is_not_judged(s3: str, monkeypatch: pytest.Monk
     def refused() -> str:
         stocks = object_store.look([plan(s3, "good")])
         judge = Judge()
-        object_store.large(judge, stocks)
+        object_store.check_size(stocks, judge)
         assert judge.conclude()[0] is Verdict.INCONCLUSIVE
         return stocks[0].problem
 
@@ -174,7 +174,9 @@ def test_the_lock_of_the_newest_backup(
             }
             client.put_object(Bucket=name, **upload, **(lock or {}))
     judge = Judge()
-    object_store.protected(judge, object_store.look([plan(s3, name, encrypted=False, **options)]))
+    object_store.check_protection(
+        object_store.look([plan(s3, name, encrypted=False, **options)]), judge
+    )
     seen = "\n".join(finding.seen for finding in judge.findings)
     assert (judge.conclude()[0], says in seen) == (verdict, True), seen
     assert not code or code in detection.codes(judge)

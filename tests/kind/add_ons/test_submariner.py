@@ -192,8 +192,8 @@ def test_an_import_of_a_cluster_whose_agent_is_down(
         west.configure([])
         trial_services.delete_server(west, "west")
         await_server(caller, "")
-        mcs.judge_imports(
-            judge := Judge(), look(clusters), Plan.model_validate({"propagation": {"within": 5}})
+        mcs.check_imports(
+            look(clusters), Plan.model_validate({"propagation": {"within": 5}}), judge := Judge()
         )
         assert set(detection.codes(judge)) == {"import-out-of-sync"}
     finally:

@@ -13,7 +13,7 @@ from pytest_k8sha.clusters.providers.kind.engine import Engine
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.experiments.backups.plan import VolumePlan
+from pytest_k8sha.experiments.backups.plan import RestorePlan, VolumePlan
 from pytest_k8sha.experiments.probes.cluster_health.control_plane import server_time
 from pytest_k8sha.systems.csi_snapshots import SYSTEM as CSI_SNAPSHOTS_SYSTEM
 from pytest_k8sha.systems.csi_snapshots import snapshots as csi_snapshots
@@ -61,9 +61,8 @@ def space(kind_cluster: Cluster, images: Images, engine: Engine) -> Iterator[str
 
 def judged(cluster: Cluster, space: str, mutant: Mutant) -> Judge:
     judge = Judge(rule="restores")
-    volume_snapshots.restore(
-        judge, cluster, [VolumePlan(namespace=space, claim=f"photos-{mutant.name}")]
-    )
+    volume = VolumePlan(namespace=space, claim=f"photos-{mutant.name}")
+    volume_snapshots.check_snapshots_restore(cluster, RestorePlan(volumes=[volume]), judge)
     return judge
 
 

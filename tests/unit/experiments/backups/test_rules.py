@@ -22,7 +22,7 @@ from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.experiments.backups.manifests import backup, completeness, restore
 from pytest_k8sha.experiments.backups.manifests.backup import Backup
 from pytest_k8sha.experiments.backups.manifests.completeness import Class
-from pytest_k8sha.experiments.backups.plan import EtcdPlan, ManifestsPlan, Objectives
+from pytest_k8sha.experiments.backups.plan import ManifestsPlan, Objectives, RestorePlan
 from pytest_k8sha.experiments.probes.interval import Interval
 from pytest_k8sha.systems.etcd import restore_checks as etcd
 from tests import detection
@@ -391,7 +391,7 @@ class TestChecksOfABackup:
             lambda inspection: manifests.readable(Judge(), inspection, ManifestsPlan()),
             lambda inspection: manifests.complete(Judge(), inspection),
             lambda inspection: manifests.current(Judge(), None, inspection, ManifestsPlan()),
-            lambda _: etcd.current(Judge(), None, None, EtcdPlan()),
+            lambda _: etcd.check_snapshot_age(None, None, RestorePlan(), Judge()),
         ],
         ids=["readable", "complete", "recent", "recent etcd snapshot"],
     )

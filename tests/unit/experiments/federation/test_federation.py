@@ -280,8 +280,8 @@ def test_an_unreadable_cluster_is_not_lost(
     clusters: Any = {name: SimpleNamespace(name=name) for name in ("east", "west", "north")}
     judge = Judge()
     seen = Overview([ClusterStatus(name) for name in clusters], clusters=clusters)
-    multicluster_services.judge_imports(
-        judge, seen, Plan.model_validate({"propagation": {"within": 0}})
+    multicluster_services.check_imports(
+        seen, Plan.model_validate({"propagation": {"within": 0}}), judge
     )
     (message,) = [one for one in judge.findings if one.subject == "ServiceImport a/b in east"]
     assert (message.verdict, message.code) == (verdict, code), message
@@ -294,7 +294,7 @@ def test_an_import_without_an_export_is_no_pass(monkeypatch: pytest.MonkeyPatch)
     found = FleetServices({"east": ClusterSetMember("east", True, {}, {"a/b": imported()})})
     monkeypatch.setattr(multicluster_services, "look", lambda *_: found)
     judge = Judge()
-    multicluster_services.judge_imports(judge, Overview([]), Plan())
+    multicluster_services.check_imports(Overview([]), Plan(), judge)
     assert judge.conclude()[0] is Verdict.INCONCLUSIVE
 
 
@@ -313,15 +313,15 @@ def test_a_name_that_two_clusters_have_in_their_set_tells_nothing(
         )
         monkeypatch.setattr(multicluster_services, "look", lambda *_, found=found: found)
         judge = Judge()
-        multicluster_services.judge_imports(judge, Overview([]), Plan())
+        multicluster_services.check_imports(Overview([]), Plan(), judge)
         assert judge.conclude()[0] is verdict, judge.findings
 
 
 def judged_imports(monkeypatch: pytest.MonkeyPatch, **members: ClusterSetMember) -> Judge:
     monkeypatch.setattr(multicluster_services, "look", lambda *_: FleetServices(members))
     judge = Judge()
-    multicluster_services.judge_imports(
-        judge, Overview([]), Plan.model_validate({"propagation": {"within": 0}})
+    multicluster_services.check_imports(
+        Overview([]), Plan.model_validate({"propagation": {"within": 0}}), judge
     )
     return judge
 

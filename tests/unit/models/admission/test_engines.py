@@ -8,8 +8,8 @@ import pytest
 
 from pytest_k8sha.checks.tenancy.admission.exemptions import exempting_changes
 from pytest_k8sha.models.admission.policy_engines import EngineRule
-from pytest_k8sha.systems.gatekeeper.admission_engines import gatekeeper_rules
-from pytest_k8sha.systems.kyverno.admission_engines import kyverno_rules
+from pytest_k8sha.systems.gatekeeper.admission_engines import Gatekeeper
+from pytest_k8sha.systems.kyverno.admission_engines import Kyverno
 
 NAMESPACE = {"name": "team-a", "labels": {"tenant": "a"}}
 
@@ -21,7 +21,7 @@ def kyverno(*filters: dict[str, Any], action: str = "Enforce", **fields: Any) ->
     rule = {"name": "images", "match": match, "validate": {"pattern": {}}, **fields}
     spec = {"validationFailureAction": action, "rules": [rule]}
     return [
-        *kyverno_rules(
+        *Kyverno().rules(
             {"kind": "ClusterPolicy", "metadata": {"name": "tenants"}, "spec": spec}, NAMESPACE
         )
     ]
@@ -66,4 +66,4 @@ def test_an_exclusion_gives_the_label_to_try() -> None:
 def test_where_a_constraint_applies(spec: dict[str, Any], applies: bool) -> None:
     """It denies by default, in every namespace that it does not leave out."""
     constraint = {"kind": "AllowedRepos", "metadata": {"name": "all"}, "spec": spec}
-    assert any(gatekeeper_rules(constraint, NAMESPACE)) is applies
+    assert any(Gatekeeper().rules(constraint, NAMESPACE)) is applies

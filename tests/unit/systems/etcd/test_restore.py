@@ -28,7 +28,7 @@ from pytest_k8sha.core.errors import (
 )
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
-from pytest_k8sha.experiments.backups.plan import EtcdPlan, Objectives
+from pytest_k8sha.experiments.backups.plan import EtcdPlan, Objectives, RestorePlan
 from pytest_k8sha.experiments.faults import lock
 from pytest_k8sha.experiments.probes.interval import Interval
 from pytest_k8sha.experiments.probes.outage import Fault, Outage
@@ -147,7 +147,7 @@ def test_unreadable_workloads_are_not_back(
     with drill._recording_error(found, "the workloads could not be read"):
         drill._await_workloads(nothing, found, {"Deployment shop/web": Pods(3, 3)})
     judge = Judge()
-    etcd.converging(judge, found)
+    etcd.check_workloads_recover(found, judge)
     assert judge.conclude()[0] is verdict, judge.findings
 
 
@@ -219,7 +219,7 @@ def test_a_snapshot_from_before_the_drill_is_no_fault(
     }
     drill._record_state(cluster, found, "n", before, [])
     judge = Judge()
-    etcd.converging(judge, found)
+    etcd.check_workloads_recover(found, judge)
     assert judge.conclude()[0] is verdict, judge.findings
     assert (found.workloads, found.missing, found.younger) == (1, [], ["Deployment shop/new"])
     assert cluster.spaces == ["shop"]
@@ -291,10 +291,10 @@ def test_an_api_that_never_serves_again_is_too_late(
     assert not found.rto.bounded
     for rto, verdict in ((60.0, Verdict.FAILED), (3600.0, Verdict.INCONCLUSIVE)):
         judge = Judge()
-        etcd.soon_back(judge, found, Objectives(rto=rto))
+        etcd.check_recovery_time(found, RestorePlan(objectives=Objectives(rto=rto)), judge)
         assert judge.conclude()[0] is verdict, judge.findings
     with pytest.raises(TransportError):
-        etcd.little_lost(Judge(), found, Objectives())
+        etcd.check_data_loss(found, RestorePlan(), Judge())
 
 
 def test_what_a_drill_led_to_outlives_its_lock(
@@ -405,7 +405,7 @@ def test_the_rpo_is_the_age_of_a_snapshot_that_was_given(
     source = None if age else Difference()
     found = drill.Drill(taken, source, 1, "", [], Interval(now, now), lost, None)
     judge = Judge()
-    etcd.little_lost(judge, found, Objectives())
+    etcd.check_data_loss(found, RestorePlan(), judge)
     assert judge.conclude()[0] is verdict, judge.findings
     assert [one.name for one in judge.measures if "RPO" in one.name] == [measure]
     assert [f.subject for f in judge.findings if f.verdict is Verdict.NOT_EVALUATED] == (
@@ -475,7 +475,7 @@ def test_a_full_disk_makes_no_snapshot_bad(
     taken = drill.examine(Script(tmp_path, line), snapshot, place)
     assert not taken.good
     judge = Judge()
-    etcd.intact(judge, taken)
+    etcd.check_snapshot_integrity(taken, judge)
     assert [finding.verdict for finding in judge.findings] == [Verdict.FAILED, verdict], (
         judge.findings
     )

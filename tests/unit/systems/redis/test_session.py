@@ -14,7 +14,7 @@ from pytest_k8sha.experiments.databases.engine import Login, Server, Status
 from pytest_k8sha.experiments.writes.data_loss.stores import SqlRefused
 from pytest_k8sha.experiments.writes.data_loss.writes import Record
 from pytest_k8sha.systems.redis.client import LOGIN, parse_reply, password_sources
-from pytest_k8sha.systems.redis.database import DATABASE_ENGINES, RedisDatabase, down_after
+from pytest_k8sha.systems.redis.database import DATABASE_ENGINES, RedisDatabase, _monitored
 from pytest_k8sha.systems.redis.session import RedisSession, Shard
 from tests.platforms import linux_scripts
 
@@ -170,7 +170,8 @@ def test_a_key_hashes_to_the_first_slot_of_its_shard():
 def test_the_timeout_is_that_of_the_right_primary():
     masters = ["name", "a", "runid", "r1", "down-after-milliseconds", "5000"]
     masters += ["name", "runid", "runid", "r2", "down-after-milliseconds", "60000"]
-    assert [down_after(masters, run_id) for run_id in ("r1", "r2", "r3")] == [5000, 60000, None]
+    primaries = [_monitored(masters, run_id) for run_id in ("r1", "r2", "r3")]
+    assert [one.get("down-after-milliseconds") for one in primaries] == ["5000", "60000", None]
 
 
 CLAIM, TEMPORARY = (

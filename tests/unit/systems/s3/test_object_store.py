@@ -41,17 +41,17 @@ def stock(
 
 def verdict(act: object, *stocks: StoredBackups) -> Verdict:
     judge = Judge()
-    act(judge, stocks)  # type: ignore[operator]
+    act(stocks, judge)  # type: ignore[operator]
     return judge.conclude()[0]
 
 
 def test_the_age_of_the_newest() -> None:
     """Young passes, old fails; at the edge the bar decides nothing; none and one from the future fail."""
-    assert verdict(object_store.fresh, stock([10, DAY])) is Verdict.PASSED
-    assert verdict(object_store.fresh, stock([2 * DAY])) is Verdict.FAILED
-    assert verdict(object_store.fresh, stock([DAY - 0.5])) is Verdict.INCONCLUSIVE
-    assert verdict(object_store.fresh, stock([])) is Verdict.FAILED
-    assert verdict(object_store.fresh, stock([-60])) is Verdict.FAILED
+    assert verdict(object_store.check_backup_age, stock([10, DAY])) is Verdict.PASSED
+    assert verdict(object_store.check_backup_age, stock([2 * DAY])) is Verdict.FAILED
+    assert verdict(object_store.check_backup_age, stock([DAY - 0.5])) is Verdict.INCONCLUSIVE
+    assert verdict(object_store.check_backup_age, stock([])) is Verdict.FAILED
+    assert verdict(object_store.check_backup_age, stock([-60])) is Verdict.FAILED
 
 
 def test_what_is_newer_than_now_is_not_young() -> None:
@@ -70,27 +70,34 @@ def test_what_is_newer_than_now_is_not_young() -> None:
 
 def test_clocks_that_are_too_far_apart_leave_it_open() -> None:
     """By more than the objective, either way; less is measured and does not matter, since ages are by one clock."""
-    assert verdict(object_store.fresh, stock([10], skew=2 * DAY)) is Verdict.INCONCLUSIVE
-    assert verdict(object_store.fresh, stock([10], skew=-2 * DAY)) is Verdict.INCONCLUSIVE
-    assert verdict(object_store.fresh, stock([10], skew=3600)) is Verdict.PASSED
+    assert verdict(object_store.check_backup_age, stock([10], skew=2 * DAY)) is Verdict.INCONCLUSIVE
+    assert (
+        verdict(object_store.check_backup_age, stock([10], skew=-2 * DAY)) is Verdict.INCONCLUSIVE
+    )
+    assert verdict(object_store.check_backup_age, stock([10], skew=3600)) is Verdict.PASSED
 
 
 def test_a_store_that_cannot_be_read_passes_nothing() -> None:
     """No rights is neither good nor bad, beside one that is good as well."""
     closed = StoredBackups(PLAN, [], Interval(0, 0), Interval(0, 0), None, "AccessDenied")
-    for act in (object_store.fresh, object_store.large, object_store.kept, object_store.protected):
+    for act in (
+        object_store.check_backup_age,
+        object_store.check_size,
+        object_store.check_retention,
+        object_store.check_protection,
+    ):
         assert verdict(act, closed) is Verdict.INCONCLUSIVE
         assert verdict(act, closed, stock([day * DAY for day in range(31)])) is Verdict.INCONCLUSIVE
 
 
 def test_sizes() -> None:
     """Below the plan's size, and below half of what is usual."""
-    assert verdict(object_store.large, stock([1, 2, 3])) is Verdict.PASSED
-    assert verdict(object_store.large, stock([1], size=99)) is Verdict.FAILED
+    assert verdict(object_store.check_size, stock([1, 2, 3])) is Verdict.PASSED
+    assert verdict(object_store.check_size, stock([1], size=99)) is Verdict.FAILED
     shrunk = stock([DAY, 2 * DAY, 3 * DAY])
     shrunk.items.append(Item("new", 400, NOW - 1))
-    assert verdict(object_store.large, shrunk) is Verdict.FAILED
-    assert verdict(object_store.large, stock([])) is Verdict.FAILED
+    assert verdict(object_store.check_size, shrunk) is Verdict.FAILED
+    assert verdict(object_store.check_size, stock([])) is Verdict.FAILED
 
 
 def test_broken_dumps_do_not_become_the_usual_size() -> None:
@@ -101,10 +108,10 @@ def test_broken_dumps_do_not_become_the_usual_size() -> None:
         found.items += [
             Item(f"stump-{day}", 400, NOW - day * DAY) for day in reversed(range(broken))
         ]
-        assert verdict(object_store.large, found) is Verdict.FAILED, broken
+        assert verdict(object_store.check_size, found) is Verdict.FAILED, broken
     once = stock([day * DAY for day in range(30)])
     once.items[15] = Item("twice", 9000, once.items[15].modified)
-    assert verdict(object_store.large, once) is Verdict.PASSED
+    assert verdict(object_store.check_size, once) is Verdict.PASSED
 
 
 def test_full_backups_that_are_kept_for_long_are_not_the_usual_size() -> None:
@@ -115,26 +122,29 @@ def test_full_backups_that_are_kept_for_long_are_not_the_usual_size() -> None:
         Item(f"full-{week}", 100_000, NOW - (week * 7 + 0.5) * DAY) for week in range(52)
     ]
     found.items.sort(key=lambda item: item.modified)
-    assert verdict(object_store.large, found) is Verdict.PASSED
+    assert verdict(object_store.check_size, found) is Verdict.PASSED
     found.items.append(Item("stump", 400, NOW))
-    assert verdict(object_store.large, found) is Verdict.FAILED
+    assert verdict(object_store.check_size, found) is Verdict.FAILED
 
 
 def test_reach_and_gaps() -> None:
     """A month without a gap passes; a week does not reach; a hole of days is told, also the one that lasts."""
     month = [day * DAY for day in range(32)]
-    assert verdict(object_store.kept, stock(month)) is Verdict.PASSED
-    assert verdict(object_store.kept, stock(month[:8])) is Verdict.FAILED
-    assert verdict(object_store.kept, stock(month[:10] + month[14:])) is Verdict.FAILED
-    assert verdict(object_store.kept, stock(month[3:])) is Verdict.FAILED
-    assert verdict(object_store.kept, stock([day + 40 * DAY for day in month])) is Verdict.FAILED
+    assert verdict(object_store.check_retention, stock(month)) is Verdict.PASSED
+    assert verdict(object_store.check_retention, stock(month[:8])) is Verdict.FAILED
+    assert verdict(object_store.check_retention, stock(month[:10] + month[14:])) is Verdict.FAILED
+    assert verdict(object_store.check_retention, stock(month[3:])) is Verdict.FAILED
+    assert (
+        verdict(object_store.check_retention, stock([day + 40 * DAY for day in month]))
+        is Verdict.FAILED
+    )
 
 
 def test_what_the_plan_wants_of_a_bucket() -> None:
     """What a store does not say is open when it is wanted, and no matter when it is not."""
-    assert verdict(object_store.protected, stock([1])) is Verdict.PASSED
+    assert verdict(object_store.check_protection, stock([1])) is Verdict.PASSED
     locked = PLAN.model_copy(update={"locked": True})
-    assert verdict(object_store.protected, stock([1], plan=locked)) is Verdict.INCONCLUSIVE
+    assert verdict(object_store.check_protection, stock([1], plan=locked)) is Verdict.INCONCLUSIVE
     # A lock that ends before the backup may go does not keep anybody from deleting it.
     for days, wanted in (
         (1, Verdict.FAILED),
@@ -144,7 +154,7 @@ def test_what_the_plan_wants_of_a_bucket() -> None:
     ):
         held = stock([1], plan=locked)
         held.care = Care(True, True, True, days * DAY, {"locked": f"COMPLIANCE for {days} days"})
-        assert verdict(object_store.protected, held) is wanted, days
+        assert verdict(object_store.check_protection, held) is wanted, days
 
 
 def test_the_report_of_each_store() -> None:
@@ -154,7 +164,7 @@ def test_the_report_of_each_store() -> None:
     closed = StoredBackups(PLAN, [], Interval(0, 0), Interval(0, 0), None, "AccessDenied")
     grown = stock([day * DAY for day in range(1, 5)])
     grown.items.append(Item("new", 1500, NOW - 60))
-    object_store.table(judge, [grown, closed, stock([])])
+    object_store.check_backup_age([grown, closed, stock([])], judge)
     (rows,) = judge.tables.values()
     assert list(rows[0].items()) == [
         ("store", "s"),
@@ -188,8 +198,8 @@ def test_only_backups_are_judged(tmp_path: Path) -> None:
     (tmp_path / "backup.log").write_bytes(b"x")
     (found,) = object_store.look([plan])
     assert [item.key for item in found.items] == ["5.sql.gz", "4.sql.gz", "3.sql.gz"]
-    assert verdict(object_store.large, found) is Verdict.PASSED
-    assert verdict(object_store.fresh, found) is Verdict.FAILED
+    assert verdict(object_store.check_size, found) is Verdict.PASSED
+    assert verdict(object_store.check_backup_age, found) is Verdict.FAILED
 
 
 def test_a_folder(tmp_path: Path) -> None:
@@ -210,7 +220,7 @@ def test_a_folder_of_which_a_part_cannot_be_read(
     (tmp_path / "db.tar").write_bytes(b"x" * 1000)
     closed.close(monkeypatch, "files")
     found = object_store.look([ObjectStorePlan(name="s", folder=tmp_path, min_size=100)])
-    for look in (object_store.fresh, object_store.large):
+    for look in (object_store.check_backup_age, object_store.check_size):
         assert verdict(look, *found) is Verdict.INCONCLUSIVE
 
 
@@ -244,7 +254,7 @@ def test_nearly_empty_files_do_not_count_for_the_retention(
     store = stock([])
     for day in reversed(range(32)):
         store.items.append(Item(str(day), size if day in days else 110, NOW - day * DAY))
-    assert verdict(object_store.kept, store) is expected
+    assert verdict(object_store.check_retention, store) is expected
 
 
 @pytest.mark.parametrize(("pattern", "expected"), [("*", "a.tar"), ("*.part", "c.part")])
