@@ -276,7 +276,9 @@ class Cluster(ConnectedCluster):
             node = cluster.drain("deployment/shop")
         """
         with self._faults("drain") as faults:
-            return faults.drain(self._ready_workload(reference, namespace), timeout)
+            workload = self._ready_workload(reference, namespace)
+            with faults.node_drained(workload, timeout, seconds=0.0) as node:
+                return node
 
     def lose_node(self, reference: Reference, namespace: str = "", *, seconds: float = 10.0) -> str:
         """Stops the worker with most of the workload's pods, and returns its name::
@@ -286,7 +288,9 @@ class Cluster(ConnectedCluster):
         The node stays down until ``seconds`` after the cluster has noticed it.
         """
         with self._faults("lose_node") as faults:
-            return faults.lose_nodes(self._ready_workload(reference, namespace), "node", seconds)
+            workload = self._ready_workload(reference, namespace)
+            with faults.nodes_lost(workload, "node", seconds) as node:
+                return node
 
     def lose_zone(self, reference: Reference, namespace: str = "", *, seconds: float = 10.0) -> str:
         """Stops all nodes of a zone, as `lose_node` stops one.
@@ -296,7 +300,9 @@ class Cluster(ConnectedCluster):
             cluster.lose_zone("deployment/shop", seconds=5)
         """
         with self._faults("lose_zone") as faults:
-            return faults.lose_nodes(self._ready_workload(reference, namespace), "zone", seconds)
+            workload = self._ready_workload(reference, namespace)
+            with faults.nodes_lost(workload, "zone", seconds) as zone:
+                return zone
 
     def lose_cluster(self, *, seconds: float = 5.0) -> None:
         """Freezes every process of a kind cluster for ``seconds``.
@@ -313,7 +319,8 @@ class Cluster(ConnectedCluster):
         """
         with self._faults("lose_cluster") as faults:
             self.await_applied()
-            faults.lose_cluster(seconds)
+            with faults.cluster_lost(seconds):
+                pass
 
     def flood(
         self,

@@ -230,52 +230,31 @@ def add_options(parser: pytest.Parser) -> None:
         action="store_true",
         help="show the Python traceback of failed checks as well",
     )
-    parser.addini(
-        "k8sha_clusters", "clusters of the fleet, one per line, as --k8sha-cluster", type="linelist"
-    )
-    parser.addini(
-        "k8sha_fleet", "a fleet file, relative to the ini file", type="string", default=""
-    )
-    parser.addini(
-        "k8sha_namespaces", "namespaces, one per line, as --k8sha-namespace", type="linelist"
-    )
-    parser.addini("k8sha_teams", "teams, one per line, as --k8sha-team", type="linelist")
-    parser.addini(
-        "k8sha_team_labels", "label keys, one per line, as --k8sha-team-label", type="linelist"
-    )
-    parser.addini("k8sha_slo", "as --k8sha-slo", type="string", default="")
-    parser.addini("k8sha_flood", "as --k8sha-flood", type="string", default="")
-    parser.addini("k8sha_quota", "as --k8sha-quota", type="string", default="")
-    parser.addini(
-        "k8sha_prices", "a price file, relative to the ini file", type="string", default=""
-    )
-    parser.addini("k8sha_goals", "goals, one per line, as --k8sha-goal", type="linelist")
-    parser.addini(
-        "k8sha_restore", "a restore plan, relative to the ini file", type="string", default=""
-    )
-    parser.addini(
-        "k8sha_federation",
-        "as --k8sha-federation, relative to the ini file",
-        type="string",
-        default="",
-    )
-    parser.addini(
-        "k8sha_failover", "a failover plan, relative to the ini file", type="string", default=""
-    )
-    parser.addini(
-        "k8sha_monitoring",
-        "as --k8sha-monitoring, relative to the ini file",
-        type="string",
-        default="",
-    )
-    parser.addini(
-        "k8sha_objectives",
-        "objectives of experiments, one per line, as --k8sha-objective",
-        type="linelist",
-    )
-    parser.addini("k8sha_impact", "as --k8sha-impact", type="string", default="")
-    parser.addini("k8sha_reuse", "as --k8sha-reuse", type="string", default="auto")
-    parser.addini("k8sha_keep", "as --k8sha-keep", type="string", default="never")
+
+    def add_text(name: str, text: str, default: str = "") -> None:
+        parser.addini(name, text, default=default)
+
+    def add_list(name: str, text: str) -> None:
+        parser.addini(name, text, type="linelist")
+
+    add_list("k8sha_clusters", "clusters of the fleet, one per line, as --k8sha-cluster")
+    add_text("k8sha_fleet", "a fleet file, relative to the ini file")
+    add_list("k8sha_namespaces", "namespaces, one per line, as --k8sha-namespace")
+    add_list("k8sha_teams", "teams, one per line, as --k8sha-team")
+    add_list("k8sha_team_labels", "label keys, one per line, as --k8sha-team-label")
+    add_text("k8sha_slo", "as --k8sha-slo")
+    add_text("k8sha_flood", "as --k8sha-flood")
+    add_text("k8sha_quota", "as --k8sha-quota")
+    add_text("k8sha_prices", "a price file, relative to the ini file")
+    add_list("k8sha_goals", "goals, one per line, as --k8sha-goal")
+    add_text("k8sha_restore", "a restore plan, relative to the ini file")
+    add_text("k8sha_federation", "as --k8sha-federation, relative to the ini file")
+    add_text("k8sha_failover", "a failover plan, relative to the ini file")
+    add_text("k8sha_monitoring", "as --k8sha-monitoring, relative to the ini file")
+    add_list("k8sha_objectives", "objectives of experiments, one per line, as --k8sha-objective")
+    add_text("k8sha_impact", "as --k8sha-impact")
+    add_text("k8sha_reuse", "as --k8sha-reuse", default="auto")
+    add_text("k8sha_keep", "as --k8sha-keep", default="never")
 
 
 def named(config: pytest.Config) -> bool:
@@ -358,6 +337,7 @@ class Options:
     @classmethod
     def of(cls, config: pytest.Config) -> Options:
         """Reads the options; the command line overrides the ini file. Raises `pytest_k8sha.core.errors.UsageError`."""
+        from pytest_k8sha.core.durations import seconds_or_number
         from pytest_k8sha.core.network.registry_hosts import registries
         from pytest_k8sha.experiments.probes.control_plane_thresholds import (
             read as read_goals,
@@ -368,6 +348,8 @@ class Options:
         # A fixture reads the goals later. An invalid one must end the run before a cluster is touched.
         read_goals(option.k8sha_goal or config.getini("k8sha_goals"))
 
+        slo = seconds_or_number(_value(config, "k8sha_slo") or str(SLO))
+        flood = _value(config, "k8sha_flood") or str(FLOOD)
         out, record = _out_and_record(config)
         compare = [config.invocation_params.dir / path for path in option.k8sha_compare]
         return cls(
@@ -380,14 +362,14 @@ class Options:
             reuse=_choice(config, "k8sha_reuse", REUSE) == "auto",
             keep=_choice(config, "k8sha_keep", KEEP),
             traceback=option.k8sha_traceback,
-            slo=_seconds(config, "k8sha_slo", default=SLO, least=0.01, most=60),
+            slo=_parse_number("k8sha_slo", str(slo), 0.01, 60),
             quota=_percentages(config, "k8sha_quota"),
             price_file=_file(config, "k8sha_prices"),
             chaos_control=option.k8sha_chaos_control,
             teams=_values(config, "k8sha_team"),
             namespaces=_values(config, "k8sha_namespace"),
             team_labels=_label_keys(config),
-            flood=int(_number(config, "k8sha_flood", default=FLOOD, least=1, most=2000)),
+            flood=int(_parse_number("k8sha_flood", flood, 1, 2000)),
             restore=_file(config, "k8sha_restore"),
             federation=_file(config, "k8sha_federation"),
             monitoring=_file(config, "k8sha_monitoring"),
@@ -474,28 +456,6 @@ def _choice(config: pytest.Config, name: str, allowed: tuple[str, ...]) -> str:
     if value not in allowed:
         raise UsageError(f"unknown value of {name}", value=value, allowed=allowed)
     return value
-
-
-def _number(
-    config: pytest.Config, name: str, *, default: float, least: float, most: float
-) -> float:
-    """Returns a numeric option, or its default. Raises `UsageError` if it is not from ``least`` to ``most``."""
-    value = _value(config, name)
-    if not value:
-        return default
-    return _parse_number(name, value, least, most)
-
-
-def _seconds(
-    config: pytest.Config, name: str, *, default: float, least: float, most: float
-) -> float:
-    """Like `_number`, for seconds that may have a unit."""
-    from pytest_k8sha.core.durations import seconds_or_number
-
-    value = _value(config, name)
-    if not value:
-        return default
-    return _parse_number(name, str(seconds_or_number(value)), least, most)
 
 
 def _parse_number(name: str, value: str, least: float, most: float) -> float:

@@ -100,8 +100,7 @@ def _join(session: Session, folder: RunFolder) -> Fleet:
     with FileLock(folder.path / "fleet.lock", timeout=LOCK_DEADLINE):
         for name in session.names:
             if Readiness.load(folder, name).problem:
-                ready = _set_up_cluster(session, opened, name)
-                session.save(Readiness.file(name), asdict(ready))
+                _set_up_cluster(session, opened, name)
     return opened
 
 
@@ -188,13 +187,8 @@ def _check_reachable(session: Session, opened: Fleet) -> None:
 
 def _set_up(session: Session, opened: Fleet) -> None:
     """Probes each cluster, applies its manifests and creates its declared tenants. Clusters fail independently."""
-
-    def set_up_and_save(name: str) -> None:
-        ready = _set_up_cluster(session, opened, name)
-        session.save(Readiness.file(name), asdict(ready))
-
     with ThreadPoolExecutor(max_workers=max(1, len(opened))) as pool:
-        futures = [pool.submit(set_up_and_save, name) for name in opened]
+        futures = [pool.submit(_set_up_cluster, session, opened, name) for name in opened]
         for future in futures:
             future.result()
 
@@ -208,8 +202,8 @@ def _set_up(session: Session, opened: Fleet) -> None:
         session.save(Readiness.file(name), asdict(Readiness(problem=problem, facts=facts)))
 
 
-def _set_up_cluster(session: Session, opened: Fleet, name: str) -> Readiness:
-    """Sets up one cluster. An error becomes the problem of its readiness, with the step that failed."""
+def _set_up_cluster(session: Session, opened: Fleet, name: str) -> None:
+    """Sets up one cluster, and stores its readiness. An error becomes its problem, with the step that failed."""
     cluster = opened[name]
     order = opened.entries[name]
     ready = Readiness(facts=_facts(session, cluster))
@@ -264,7 +258,8 @@ def _set_up_cluster(session: Session, opened: Fleet, name: str) -> Readiness:
     except K8shaError as error:
         ready.problem = f"cluster {name} {step}: {error}"
         ready.facts["problem"] = ready.problem
-    return ready
+
+    session.save(Readiness.file(name), asdict(ready))
 
 
 def _install_chaos_mesh(session: Session, cluster: Cluster) -> None:

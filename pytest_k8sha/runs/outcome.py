@@ -138,16 +138,20 @@ class RunOutcome:
 
         ``listed`` is the run as it was when its list was printed. Then only what follows the list is yielded.
         """
+        from pytest_k8sha.results.terminal.overview import Overview, short_path
+
         yield from self._hidden_lines(details=details)
-        if listed is not None:
-            yield from self._footer_lines(code, arguments, notes, listed)
-            return
 
-        from pytest_k8sha.results.terminal.overview import Overview
+        # The teardown came after the list, which otherwise says this.
+        if listed is not None and len(self.model.teardowns) > len(listed.teardowns):
+            notes = [*notes, "the run left something behind: see the report, or `k8sha recover`"]
 
-        closing = self._closing(code, notes)
+        closing = [*self._exit_reasons(code), *notes, f"report: {short_path(self.page)}"]
         overview = Overview(self.model, self.before, self.exceptions, arguments, closing)
-        yield from overview.details() if details else overview.all_lines()
+        if listed is not None:
+            yield from overview.footer_lines()
+        else:
+            yield from overview.details() if details else overview.all_lines()
 
     def _hidden_lines(self, *, details: bool) -> Iterator[str]:
         from pytest_k8sha.results.tracking import hidden_findings
@@ -158,25 +162,6 @@ class RunOutcome:
             lines[_HIDDEN_SHOWN:] = [f"  and {len(rest):,} more: run with --details"]
 
         yield from (*lines, *hidden_findings.remedy(self.hidden))
-
-    def _footer_lines(
-        self, code: int, arguments: str, notes: Sequence[str], listed: ReportModel
-    ) -> Iterator[str]:
-        from pytest_k8sha.results.terminal.overview import Overview
-
-        # The teardown came after the list, which otherwise says this.
-        if len(self.model.teardowns) > len(listed.teardowns):
-            notes = [*notes, "the run left something behind: see the report, or `k8sha recover`"]
-
-        overview = Overview(
-            self.model, self.before, self.exceptions, arguments, self._closing(code, notes)
-        )
-        yield from overview.footer_lines()
-
-    def _closing(self, code: int, notes: Sequence[str]) -> list[str]:
-        from pytest_k8sha.results.terminal.overview import short_path
-
-        return [*self._exit_reasons(code), *notes, f"report: {short_path(self.page)}"]
 
     def _exit_reasons(self, code: int) -> list[str]:
         """Returns the lines that explain the exit code."""

@@ -6,7 +6,6 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from functools import partial
-from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import clock
@@ -46,7 +45,6 @@ class Trial:
     abort: Abort | None = None
     manual_abort: Callable[[], Observation] | None = None
     on_phase: Callable[[ExperimentSpec, Phase], None] | None = None
-    folder: Path | None = None
     engines: Engines = field(default_factory=dict)
     reports: list[Report] = field(default_factory=list)
 
@@ -56,59 +54,39 @@ class Trial:
         total = sum(experiment.spec.hold for experiment in self.orders)
         return min(max(total, MIN_CONTROL_SECONDS), MAX_CONTROL_SECONDS)
 
-    def run(self, probe: Probe | None = None, judge: Judge | None = None) -> list[Report]:
-        """Runs each experiment for its hold time. Stops at the first failure, and raises as `Experiment.running`
-        does."""
-        for experiment in self.orders:
-            with self.running(experiment, probe, judge) as live:
-                live.hold(experiment.spec.hold)
-        return self.reports
-
     def judged(
-        self,
-        probe: Probe | None,
-        judge: Judge,
-        *,
-        compare: bool = False,
-        say: Callable[[str], None] = lambda _: None,
+        self, probe: Probe | None, judge: Judge, *, compare: bool, say: Callable[[str], None]
     ) -> dict[str, dict[str, Any]]:
-        """Calls `run` inside `judging`. Raises as `run` does."""
-        with self.judging(probe, judge, compare=compare, say=say) as metrics:
-            self.run(probe, judge)
-        return metrics
+        """Runs each experiment for its hold time, inside `judging`. Raises as `Experiment.running` does.
 
-    @contextmanager
-    def judging(
-        self,
-        probe: Probe | None,
-        judge: Judge,
-        *,
-        compare: bool = False,
-        say: Callable[[str], None] = lambda _: None,
-    ) -> Iterator[dict[str, dict[str, Any]]]:
-        """Wraps a block that injects faults. Afterwards, waits for the service to recover and evaluates the probe
-        against its objective.
-
-        With ``compare``, a control run comes first, and the yielded mapping is filled with the metrics of `compared` at
-        the end. ``say`` receives progress messages other than phases. If the block fails, the probe's results are
-        recorded before the error is raised.
+        With ``compare``, a control run comes first, and the result has the metrics of `compared`.
         """
         baseline = None
-        metrics = dict[str, dict[str, Any]]()
-        if compare and probe is not None:
+        if compare and probe:
             say(f"control run: the same requests without a fault, for {self.control_seconds:g} s")
             baseline = control(probe, self.control_seconds, judge)
 
+        with self.judging(probe, judge, say):
+            for experiment in self.orders:
+                with self.running(experiment, probe, judge) as live:
+                    live.hold(experiment.spec.hold)
+
+        return compared(baseline, probe.outage()) if baseline and probe else {}
+
+    @contextmanager
+    def judging(
+        self, probe: Probe | None, judge: Judge, say: Callable[[str], None] = lambda _: None
+    ) -> Iterator[None]:
+        """Wraps a block that injects faults. Afterwards, waits for the service to recover and evaluates the probe
+        against its objective, also if the block fails. ``say`` receives progress messages other than phases."""
         try:
-            yield metrics
+            yield
         except Exception:
             with suppress(K8shaError):  # report the first error
                 self._conclude(probe, judge, say)
             raise
 
         self._conclude(probe, judge, say)
-        if baseline is not None and probe is not None:
-            metrics |= compared(baseline, probe.outage())
 
     def _conclude(self, probe: Probe | None, judge: Judge, say: Callable[[str], None]) -> None:
         """Waits for the service to recover and evaluates the probe. If no fault was injected, there is no verdict."""
@@ -131,8 +109,8 @@ class Trial:
     def running(
         self,
         order: ExperimentSpec,
-        probe: Probe | None = None,
-        judge: Judge | None = None,
+        probe: Probe | None,
+        judge: Judge,
         announced: Fault | None = None,
     ) -> Iterator[Experiment]:
         """Runs one experiment for the duration of the block, and marks the phases that it reached on the probe's
@@ -144,7 +122,6 @@ class Trial:
             abort=self.abort.of(probe) if self.abort is not None and probe is not None else None,
             manual_abort=self.manual_abort,
             on_phase=partial(self.on_phase, order) if self.on_phase else None,
-            folder=self.folder,
         )
         try:
             with live.running():
@@ -154,36 +131,26 @@ class Trial:
             fault = live.report.as_fault()
             if announced and fault:
                 announced.undone = fault.undone
-            if probe is not None and announced not in probe.faults:
-                mark(probe, live.report)
-            if judge is not None:
-                judge.table(
-                    f"experiment {order.name}", [phase.as_dict() for phase in live.report.phases]
-                )
+            if probe and fault and announced not in probe.faults:
+                probe.faults.append(fault)
+            judge.table(
+                f"experiment {order.name}", [phase.as_dict() for phase in live.report.phases]
+            )
 
-        if judge is not None:
-            steady = live.report.phase("steady after").said
-            judge.passed(f"experiment {order.name}", f"{live.report.effect}; undone: {steady}")
+        steady = live.report.phase("steady after").said
+        judge.passed(f"experiment {order.name}", f"{live.report.effect}; undone: {steady}")
 
 
-def mark(probe: Probe, report: Report) -> None:
-    """Records an experiment on the probe's timeline (see `Report.as_fault`), unless it never reached the injection."""
-    fault = report.as_fault()
-    if fault:
-        Measurement([probe]).mark(fault)
-
-
-def control(probe: Probe, seconds: float, judge: Judge | None = None) -> Outage:
+def control(probe: Probe, seconds: float, judge: Judge) -> Outage:
     """Sends the probe's requests for ``seconds`` without a fault. If the service misses its objective even then, it
     cannot be evaluated under a fault, and ``judge`` gets an inconclusive result."""
     with availability(probe.target, rate=probe.rate, timeout=probe.timeout) as baseline:
         clock.pause(seconds)
 
     outage = baseline.outage()
-    objective = _without_recovery(probe.objective)
-    judgements = outage.judgements(objective) if objective is not None else []
-    if judge is None:
-        return outage
+    clauses = probe.objective.clauses if probe.objective else ()
+    without_recovery = tuple(clause for clause in clauses if clause.figure != "recovery")
+    judgements = outage.judgements(Objective(without_recovery))
 
     subject = ObjectRef.for_name(f"{probe.target.name} without a fault")
     for judgement in judgements:
@@ -196,15 +163,6 @@ def control(probe: Probe, seconds: float, judge: Judge | None = None) -> Outage:
 
     judge.timelines.append(summary.summary(baseline, outage, subject.name, judgements))
     return outage
-
-
-def _without_recovery(objective: Objective | None) -> Objective | None:
-    """Returns the part of an objective that applies to a run without a fault; None if there is none."""
-    if not objective:
-        return None
-
-    clauses = tuple(clause for clause in objective.clauses if clause.figure != "recovery")
-    return Objective(clauses) if clauses else None
 
 
 def compared(quiet: Outage, hurt: Outage) -> dict[str, dict[str, Any]]:

@@ -90,19 +90,10 @@ class MeasuredDuration:
         return verdict
 
     def missed(
-        self,
-        judge: Judge,
-        *,
-        seen: str,
-        rule: str,
-        remedy: str = "",
-        name: str = "",
-        code: str = "",
+        self, judge: Judge, *, seen: str, rule: str, remedy: str = "", code: str = ""
     ) -> None:
         """Reports a failure before the time limit has passed. ``seen`` says why the objective can no longer be met."""
-        judge.failed(
-            self.subject, seen=seen, rule=rule, remedy=remedy, name=name, code=code or self._code
-        )
+        judge.failed(self.subject, seen=seen, rule=rule, remedy=remedy, code=code or self._code)
         judge.timelines.append(self._timeline(Verdict.FAILED, seen))
 
     def _timeline(self, verdict: Verdict, description: str) -> dict[str, Any]:

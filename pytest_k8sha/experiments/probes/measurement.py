@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from contextlib import AbstractContextManager, ExitStack, closing, contextmanager
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError, WaitTimeout
@@ -24,6 +24,7 @@ from pytest_k8sha.experiments.probes.outage import Fault, Outage, span
 from pytest_k8sha.experiments.writes.data_loss.writer import LedgerWriter, Writer
 
 if TYPE_CHECKING:
+    from pytest_k8sha.experiments.faults.experiment import Experiment
     from pytest_k8sha.experiments.writes.data_loss.ledger import Ledger
     from pytest_k8sha.experiments.writes.data_loss.loss import Loss
     from pytest_k8sha.experiments.writes.data_loss.writes import Record
@@ -37,18 +38,6 @@ MAX_RECOVERY_ROUNDS = 4
 
 READ_TIMEOUT = 30.0
 """Seconds to retry reading a store that may still be recovering."""
-
-
-class _Report(Protocol):
-    @property
-    def injected(self) -> tuple[float, float]: ...
-
-
-class RunningExperiment(Protocol):
-    """The part of a running `pytest_k8sha.experiments.faults.experiment.Experiment` that a measurement needs."""
-
-    @property
-    def report(self) -> _Report: ...
 
 
 @dataclass(frozen=True)
@@ -134,9 +123,9 @@ class Measurement(ExitStack):
             yield mark
 
     @contextmanager
-    def during[E: RunningExperiment](
-        self, name: str, experiment: AbstractContextManager[E]
-    ) -> Iterator[E]:
+    def during(
+        self, name: str, experiment: AbstractContextManager[Experiment]
+    ) -> Iterator[Experiment]:
         """Runs an experiment during the block, and marks when it was injected and when it was undone.
 
         ``experiment`` is the result of `Experiment.running` or `Experiment.judged`.

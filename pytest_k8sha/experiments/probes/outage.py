@@ -142,7 +142,6 @@ class Outage:
     broken: str = ""
     began: float = 0.0
     """The monotonic time that the times in a report are relative to."""
-    notes: list[str] = field(default_factory=list)
     relayed: bool = False
     """Whether a relay sent the requests, which adds an unknown delay to each latency."""
     unseen: str = ""
@@ -328,15 +327,15 @@ class Outage:
         """Returns the metric that a clause limits. Raises `UsageError` for recovery if no fault was marked."""
         if clause.share is not None:
             return self.latency(clause.share)
-        if clause.unit == "%":
-            if clause.figure == "error_rate":
+        match clause.figure:
+            case "error_rate":
                 return self.error_rate
-            return self.availability
-
-        if clause.figure in {"downtime", "longest"}:
-            if clause.figure == "downtime":
+            case "availability":
+                return self.availability
+            case "downtime":
                 return self.total
-            return self.longest
+            case "longest":
+                return self.longest
 
         if self.recovery is None:
             problem = "an objective for recovery needs a fault to recover from"

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Self
 
 from pytest_k8sha.core.errors import ApiError, ImpactRefused, Inconclusive, UsageError
 from pytest_k8sha.experiments.probes.availability import Probe, availability
-from pytest_k8sha.experiments.probes.measurement import Measurement, RunningExperiment
+from pytest_k8sha.experiments.probes.measurement import Measurement
 from pytest_k8sha.experiments.probes.node_ports import (
     address_of,
     leads_to_all,
@@ -31,6 +31,7 @@ from pytest_k8sha.models.routes.service_frontends import PATH, RATE, TIMEOUT, Se
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.verdicts.judge import Judge
+    from pytest_k8sha.experiments.faults.experiment import Experiment
     from pytest_k8sha.experiments.probes.traffic_thresholds import TrialThreshold
     from pytest_k8sha.models.workloads.model import Workload
 
@@ -110,9 +111,7 @@ class Traffic:
         self.settle()
 
     @contextmanager
-    def during(
-        self, name: str, experiment: AbstractContextManager[RunningExperiment]
-    ) -> Iterator[None]:
+    def during(self, name: str, experiment: AbstractContextManager[Experiment]) -> Iterator[None]:
         """Like `fault`, but runs an experiment and takes the injection times from it (see `Measurement.during`)."""
         with self.measurement.during(name, experiment):
             yield

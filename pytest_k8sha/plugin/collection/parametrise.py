@@ -9,10 +9,8 @@ from pytest_k8sha.core.catalogue.declaration import spec_of
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.models.tenants.promises import check_promises
 from pytest_k8sha.plugin.activation import activate
-from pytest_k8sha.plugin.item_state import has_chaos_marker, is_search, needs_of
+from pytest_k8sha.plugin.item_state import TARGET, has_chaos_marker, is_search, needs_of
 from pytest_k8sha.plugin.searches.fault_search import SearchSpec
-
-TARGET = "_k8sha_target"
 
 
 def generate(metafunc: pytest.Metafunc) -> None:

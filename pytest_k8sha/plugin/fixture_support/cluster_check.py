@@ -16,7 +16,6 @@ if TYPE_CHECKING:
     import pytest
 
     from pytest_k8sha.api.running_test import RunningTest
-    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.plugin.session import Session
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
@@ -52,11 +51,16 @@ def run(
     objects = cluster.applied_objects.take([*namespaces, *test.namespaces_on(cluster)])
     timeout = READY_TIMEOUT if disrupts else CHECK_START
     not_ready = await_ready(cluster, filter(is_awaited, objects), timeout)
-    if objects and set(ids) & set(DATABASE_CHECKS):
-        not_ready += _await_databases(session, request, cluster, objects, namespaces)
 
-    preface = test.report_not_ready(not_ready)
-    inline_checks.run(checks, session, cluster, namespaces, request, optional, preface=preface)
+    runner = inline_checks.InlineChecks(session, cluster, namespaces, request)
+    if objects and set(ids) & set(DATABASE_CHECKS):
+        # A database is formed after its pods are ready. An operator or a Job may have to do that, or create them.
+        custom = [obj for obj in objects if is_custom(obj)]
+        has_job = any(obj["kind"] == "Job" for obj in objects)
+        runner.await_databases(READY_TIMEOUT if custom or has_job else DATABASE_START)
+        not_ready += await_ready(cluster, custom, READY_TIMEOUT)
+
+    runner.run(checks, optional, preface=test.report_not_ready(not_ready))
 
 
 def _require_own(cluster: Cluster, namespaces: list[str]) -> None:
@@ -68,20 +72,3 @@ def _require_own(cluster: Cluster, namespaces: list[str]) -> None:
                 value=name,
                 remedy="pass namespace=… if that is intended",
             )
-
-
-def _await_databases(
-    session: Session,
-    request: pytest.FixtureRequest,
-    cluster: Cluster,
-    objects: list[Object],
-    namespaces: list[str],
-) -> list[dict[str, str]]:
-    """Waits until the applied databases replicate. Returns the custom resources that did not become ready."""
-    # A database is formed after its pods are ready. An operator or a Job may have to do that, or create them.
-    custom = [obj for obj in objects if is_custom(obj)]
-    has_job = any(obj["kind"] == "Job" for obj in objects)
-    timeout = READY_TIMEOUT if custom or has_job else DATABASE_START
-
-    inline_checks.await_databases(session, cluster, namespaces, request, timeout)
-    return await_ready(cluster, custom, READY_TIMEOUT)

@@ -2,8 +2,8 @@
 
 pytest runs every other check, but it cannot run these. It fixes the fixtures of a test at collection, when the ids are
 not known, and it would keep a suite's session fixtures from one call to the next. So `find` loads the check with the
-fixtures of its file and its conftest.py, and `_Request` calls them. They last for one check, whatever their scope, so
-each check sees the current objects of the calling test's namespaces.
+fixtures of its file and its conftest.py, and `SuiteFixtures` calls them. They last for one check, whatever their
+scope, so each check sees the current objects of the calling test's namespaces.
 """
 
 from __future__ import annotations
@@ -95,30 +95,25 @@ def _test_file(check_id: str) -> Path:
 
 
 @dataclass
-class _Request:
-    """Stands for pytest's ``request`` during one check. Fixtures that the suite does not define come from pytest."""
+class SuiteFixtures:
+    """Supplies the arguments of one check. ``request`` is that of the calling test, and ``stack`` gets the teardown."""
 
-    outer: pytest.FixtureRequest
-    """The request of the calling test."""
+    request: pytest.FixtureRequest
     fixtures: Mapping[str, Callable[..., Any]]
     values: dict[str, Any]
     stack: ExitStack
-    """Collects the teardown of the fixtures."""
 
-    def __getattr__(self, name: str) -> Any:
-        return getattr(self.outer, name)
-
-    def getfixturevalue(self, name: str) -> Any:
+    def value(self, name: str) -> Any:
         """Returns a fixture's value: a given one, else that of the suite's own fixture, else that of pytest's."""
         if name == "request":
-            return self
+            return self.request
         if name in self.values:
             return self.values[name]
 
         if name in self.fixtures:
             self.values[name] = self.call(self.fixtures[name])
         else:
-            self.values[name] = self.outer.getfixturevalue(name)
+            self.values[name] = self.request.getfixturevalue(name)
         return self.values[name]
 
     def call(self, function: Callable[..., Any]) -> Any:
@@ -126,9 +121,9 @@ class _Request:
         for marker in getattr(function, "pytestmark", ()):
             if marker.name == "usefixtures":
                 for name in marker.args:
-                    self.getfixturevalue(name)
+                    self.value(name)
 
-        arguments = {name: self.getfixturevalue(name) for name in _fixture_names(function)}
+        arguments = {name: self.value(name) for name in _fixture_names(function)}
         if not inspect.isgeneratorfunction(function):
             return function(**arguments)
 
@@ -147,54 +142,105 @@ def _fixture_names(function: Callable[..., Any]) -> list[str]:
     ]
 
 
-def run(
-    checks: Sequence[Check],
-    session: Session,
-    cluster: Cluster,
-    namespaces: list[str],
-    request: pytest.FixtureRequest,
-    optional: Collection[str] = (),
-    *,
-    preface: str = "",
-) -> None:
-    """Runs the checks. Raises `AssertionError` if one failed, else `Inconclusive` if one did not pass; the message
-    starts with ``preface``. An ``optional`` check may skip all of its subjects; the test's report then lists it."""
-    texts = []
-    has_failed = False
-    printed_remedies: dict[str, str] = {}
-    pending = list(checks)
-    while pending:
-        check = pending.pop(0)
-        spec = check.spec
-        judge, error = _evaluate(check, session, cluster, namespaces, request)
-        verdict, reason = judge.conclude(error)
-        if verdict is Verdict.NOT_EVALUATED and error is None and spec.id in optional:
-            judge.table("checks that do not apply", [{"check": spec.id, "reason": reason}])
-            verdict = Verdict.PASSED
+@dataclass
+class InlineChecks:
+    """Runs checks on some namespaces of a cluster, for the test that has ``request``."""
 
-        _copy_measurements(spec, judge, judge_of(request.node))
-        if verdict is Verdict.FAILED:
-            has_failed = True
-        if verdict is not Verdict.PASSED:
-            result = _result(spec, cluster, judge, verdict, reason)
-            texts.append(compose(result, printed=printed_remedies))
+    session: Session
+    cluster: Cluster
+    namespaces: list[str]
+    request: pytest.FixtureRequest
 
-        if spec.id == check_with(Tag.REPLICATION):
-            blocked = _blocked_checks(judge, verdict, optional)
-            ids = [other.spec.id for other in pending if other.spec.id in blocked]
-            if ids:
-                texts.append(
-                    f"Not run, because {spec.id} found no primary with its replicas: {', '.join(ids)}"
+    def run(
+        self, checks: Sequence[Check], optional: Collection[str] = (), *, preface: str = ""
+    ) -> None:
+        """Runs the checks. Raises `AssertionError` if one failed, else `Inconclusive` if one did not pass; the
+        message starts with ``preface``. An ``optional`` check may skip all of its subjects; the report lists it."""
+        texts = []
+        has_failed = False
+        printed_remedies: dict[str, str] = {}
+        pending = list(checks)
+        while pending:
+            check = pending.pop(0)
+            spec = check.spec
+            judge, error = self._evaluate(check)
+            verdict, reason = judge.conclude(error)
+            if verdict is Verdict.NOT_EVALUATED and error is None and spec.id in optional:
+                judge.table("checks that do not apply", [{"check": spec.id, "reason": reason}])
+                verdict = Verdict.PASSED
+
+            _copy_measurements(spec, judge, judge_of(self.request.node))
+            if verdict is Verdict.FAILED:
+                has_failed = True
+            if verdict is not Verdict.PASSED:
+                result = _result(spec, self.cluster, judge, verdict, reason)
+                texts.append(compose(result, printed=printed_remedies))
+
+            if spec.id == check_with(Tag.REPLICATION):
+                blocked = _blocked_checks(judge, verdict, optional)
+                ids = [other.spec.id for other in pending if other.spec.id in blocked]
+                if ids:
+                    texts.append(
+                        f"Not run, because {spec.id} found no primary with its replicas: {', '.join(ids)}"
+                    )
+                    pending = [other for other in pending if other.spec.id not in blocked]
+
+        if not texts:
+            return
+
+        message = self.session.redact("\n\n".join(text for text in [preface, *texts] if text))
+        if has_failed:
+            raise AssertionError(message)
+        raise Inconclusive(message)
+
+    def await_databases(self, timeout: float) -> None:
+        """Waits until there is a database, and each replicates. The checks report it if that fails."""
+        check = find(check_with(Tag.REPLICATION))
+
+        def replicating() -> bool:
+            judge, error = self._evaluate(check)
+            return error is None and judge.conclude()[0] in {Verdict.PASSED, Verdict.NOT_EVALUATED}
+
+        if not self.cluster.capabilities.missing(check.spec.requires):
+            with suppress(WaitTimeout):
+                eventually(
+                    replicating, what="the new databases replicate", timeout=timeout, interval=1.0
                 )
-                pending = [other for other in pending if other.spec.id not in blocked]
 
-    if not texts:
-        return
+    def _evaluate(self, check: Check) -> tuple[Judge, Exception | None]:
+        """Runs one check. Returns its findings, and the error that ended it."""
+        session = self.session
+        cluster = self.cluster
 
-    message = session.redact("\n\n".join(text for text in [preface, *texts] if text))
-    if has_failed:
-        raise AssertionError(message)
-    raise Inconclusive(message)
+        def scratch_namespace() -> Iterator[str]:
+            yield from fresh_namespace(session, cluster, None)
+
+        spec = check.spec
+        judge = Judge(rule=spec.title, remedy=spec.remedy)
+        # These replace the fixtures of the same names.
+        values = {
+            "cluster": cluster,
+            "namespaces": self.namespaces,
+            "_named_namespaces": self.namespaces,
+            "judge": judge,
+            "_observing_judge": None,  # an assertion needs every kind
+            "_copies": None,  # those of the run have the objects of an earlier time
+        }
+        cluster.snapshot.forget()
+        with ExitStack() as stack:
+            try:
+                names = session.names if spec.suite == "failover" else [cluster.name]
+                evaluation = twin_checks.start(session, names, spec.id, judge)
+                if evaluation:
+                    stack.callback(evaluation.stop)
+                    stack.callback(evaluation.revise)
+
+                _check_requirements(session, cluster, spec)
+                fixtures = {**check.fixtures, "namespace": scratch_namespace}
+                SuiteFixtures(self.request, fixtures, values, stack).call(check.function)
+            except (K8shaError, AssertionError) as error:
+                return judge, error
+        return judge, None
 
 
 def _copy_measurements(spec: CheckSpec, judge: Judge, test_judge: Judge) -> None:
@@ -236,70 +282,9 @@ def _blocked_checks(replication: Judge, verdict: Verdict, optional: Collection[s
     return set(DATABASE_CHECKS)
 
 
-def await_databases(
-    session: Session,
-    cluster: Cluster,
-    namespaces: list[str],
-    request: pytest.FixtureRequest,
-    timeout: float,
-) -> None:
-    """Waits until there is a database, and each has a primary and replicates. The checks report it if that fails."""
-    check = find(check_with(Tag.REPLICATION))
-
-    def replicating() -> bool:
-        judge, error = _evaluate(check, session, cluster, namespaces, request)
-        return error is None and judge.conclude()[0] in {Verdict.PASSED, Verdict.NOT_EVALUATED}
-
-    if not cluster.capabilities.missing(check.spec.requires):
-        with suppress(WaitTimeout):
-            eventually(
-                replicating, what="the new databases replicate", timeout=timeout, interval=1.0
-            )
-
-
 def _can_take_a_fault(finding: Finding) -> bool:
     """Returns whether a database is fit for a fault. A single server is, to see whether it restarts with its data."""
     return finding.verdict is Verdict.PASSED or finding.code == "no-replica"
-
-
-def _evaluate(
-    check: Check,
-    session: Session,
-    cluster: Cluster,
-    namespaces: list[str],
-    request: pytest.FixtureRequest,
-) -> tuple[Judge, Exception | None]:
-    """Runs one check. Returns its findings, and the error that ended it."""
-
-    def scratch_namespace() -> Iterator[str]:
-        yield from fresh_namespace(session, cluster, None)
-
-    spec = check.spec
-    judge = Judge(rule=spec.title, remedy=spec.remedy)
-    # These replace the fixtures of the same names.
-    values = {
-        "cluster": cluster,
-        "namespaces": namespaces,
-        "_named_namespaces": namespaces,
-        "judge": judge,
-        "_observing_judge": None,  # an assertion needs every kind
-        "_copies": None,  # those of the run have the objects of an earlier time
-    }
-    cluster.snapshot.forget()
-    with ExitStack() as stack:
-        try:
-            names = session.names if spec.suite == "failover" else [cluster.name]
-            evaluation = twin_checks.start(session, names, spec.id, judge)
-            if evaluation:
-                stack.callback(evaluation.stop)
-                stack.callback(evaluation.revise)
-
-            _check_requirements(session, cluster, spec)
-            fixtures = {**check.fixtures, "namespace": scratch_namespace}
-            _Request(request, fixtures, values, stack).call(check.function)
-        except (K8shaError, AssertionError) as error:
-            return judge, error
-    return judge, None
 
 
 def _check_requirements(session: Session, cluster: Cluster, spec: CheckSpec) -> None:

@@ -66,4 +66,6 @@ class ReleaseContext:
         """Runs bundled checks in the test, with some of their fixtures replaced. Raises as `Cluster.check` does."""
         found = [inline_checks.find(check_id) for check_id in ids]
         checks = [replace(check, fixtures={**check.fixtures, **fixtures}) for check in found]
-        inline_checks.run(checks, self.session, self.cluster, [], self.request, optional=ids)
+        inline_checks.InlineChecks(self.session, self.cluster, [], self.request).run(
+            checks, optional=ids
+        )

@@ -37,29 +37,20 @@ class Body:
         self.reprcrash = reprcrash
 
     @classmethod
-    def of(
-        cls, data: Mapping[str, Any], text: str, location: tuple[str, int | None, str] | None = None
-    ) -> Body:
+    def of(cls, data: Mapping[str, Any], text: str, location: tuple[str, int | None, str]) -> Body:
         """Returns the body for a result, given as its record line, with the text from `compose`.
 
         ``location`` is that of pytest's report, which leads to the code of the check.
         """
-        if location is None:
-            return cls(text, Crash(data["nodeid"].split("::")[0], 0, cls.message(data)))
-
         path, index, _ = location
         line = (index or 0) + 1  # pytest counts from 0
-        return cls(text, Crash(path, line, cls.message(data)))
+        message = ": ".join(filter(None, [data["check"], one_line(data["reason"])]))
+        return cls(text, Crash(path, line, message))
 
     @classmethod
     def plain(cls, nodeid: str, text: str) -> Body:
         """Returns the body of a failure that is not a verdict. The first line is the message."""
         return cls(text, Crash(nodeid.split("::")[0], 0, one_line(text.partition("\n")[0])))
-
-    @staticmethod
-    def message(data: Mapping[str, Any]) -> str:
-        """Returns the check and the reason as one line."""
-        return ": ".join(filter(None, [data["check"], one_line(data["reason"])]))
 
     def __str__(self) -> str:
         return self.text

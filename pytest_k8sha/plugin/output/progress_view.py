@@ -46,12 +46,6 @@ class Row:
     def done(self) -> int:
         return self.verdicts.total()
 
-    def words(self) -> str:
-        """Returns the counts by verdict, such as ``3 passed, 1 failed``."""
-        return ", ".join(
-            f"{self.verdicts[verdict]} {verdict}" for verdict in Verdict if self.verdicts[verdict]
-        )
-
 
 class ProgressView:
     """Counts results as they come; usable from several threads."""

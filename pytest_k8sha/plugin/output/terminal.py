@@ -19,8 +19,6 @@ if TYPE_CHECKING:
 WORST = 5
 """The most unusable clusters, and the most leftovers, that are listed."""
 TABLE_ROWS = 12
-TODO_LIST = TODO_LIST_PLUGIN
-"""``-p no:k8sha-todo-list`` omits the problems from the summary. `k8sha run` passes it, and prints them itself."""
 _MARKUP = {
     Verdict.PASSED: {"green": True},
     Verdict.FAILED: {"red": True},
@@ -109,7 +107,7 @@ class Terminal:
             results.model
             and results.path
             and not results.problem
-            and not tr.config.pluginmanager.is_blocked(TODO_LIST)
+            and not tr.config.pluginmanager.is_blocked(TODO_LIST_PLUGIN)
         ):
             from pytest_k8sha.results.terminal.overview import Overview, arguments_for
 

@@ -17,11 +17,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.plugin.session import Session
 
 
-def declared_edges_of(cluster: ConnectedCluster, namespaces: Collection[str] = ()) -> list[Edge]:
-    """Returns the declared calls of the workloads and routes in ``namespaces``, or in all."""
-    return list(declared.declared_map(cluster.snapshot, namespaces).edges)
-
-
 def record_edges(
     session: Session,
     cluster: ConnectedCluster,

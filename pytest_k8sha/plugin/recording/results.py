@@ -30,9 +30,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.results.findings import History
     from pytest_k8sha.results.model import ReportModel
 
-REPORT = REPORT_PLUGIN
-"""``-p no:k8sha-report`` omits the report. `k8sha run` passes it, and writes the report itself."""
-
 
 class Results:
     """A pytest plugin that writes each verdict to the record as it arrives.
@@ -78,7 +75,7 @@ class Results:
     @property
     def planned_report(self) -> Path | None:
         """The file that `end` will write the report to; None if the run has no record yet, or wants no report."""
-        if self._record is None or self.session.config.pluginmanager.is_blocked(REPORT):
+        if self._record is None or self.session.config.pluginmanager.is_blocked(REPORT_PLUGIN):
             return None
 
         out = self.session.options.out
@@ -248,7 +245,7 @@ class Results:
             return
 
         record.close()
-        if not (self.path or report) or self.session.config.pluginmanager.is_blocked(REPORT):
+        if not (self.path or report) or self.session.config.pluginmanager.is_blocked(REPORT_PLUGIN):
             return
 
         try:

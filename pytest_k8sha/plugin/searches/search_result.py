@@ -17,7 +17,6 @@ from pytest_k8sha.experiments.calls.engine import require_effect
 from pytest_k8sha.experiments.calls.problems import REMEDIES, Problem
 from pytest_k8sha.experiments.calls.runs import Faults, Run, describe
 from pytest_k8sha.plugin.item_state import SEARCH_SECTION, Case
-from pytest_k8sha.plugin.searches.search_problems import record_problem
 
 if TYPE_CHECKING:
     from pytest_k8sha.experiments.calls.application import Application
@@ -117,11 +116,10 @@ def _record_tables(case: Case, findings: Findings) -> None:
 
 def _record_problems(case: Case, problems: Sequence[Problem], application: Application) -> None:
     for problem in problems:
-        record_problem(
-            case.judge,
-            kind=problem.kind,
-            caller=_caller_of(problem, application),
-            subject=problem.subject,
+        case.judge.failed(
+            problem.subject,
+            about=_caller_of(problem, application),
+            code=problem.kind,
             seen="; ".join([problem.text, *problem.details]),
             remedy=REMEDIES[problem.kind],
             replay=_replay_command(case.item, problem.run.faults),

@@ -10,7 +10,7 @@ from dataclasses import replace
 from hashlib import pbkdf2_hmac, sha256
 from secrets import token_bytes
 
-from pytest_k8sha.experiments.writes.data_loss.stores import SqlStore
+from pytest_k8sha.experiments.writes.data_loss.stores import decoded_record
 from pytest_k8sha.extension import Record, Replication, Server, SqlRefused, Status
 from pytest_k8sha.systems.postgres.psql import Psql
 
@@ -141,7 +141,8 @@ class PostgresSession:
         return str(timeline)
 
     def read(self, table: str) -> list[Record]:
-        return SqlStore(self._sql, table).read()
+        rows = self._sql(f"SELECT seq, payload FROM {table}")  # noqa: S608 - a generated name
+        return [decoded_record(str(seq), str(payload)) for seq, payload in rows]
 
     def numbers(self, table: str) -> list[int]:
         return [int(seq) for (seq,) in self._sql(f"SELECT seq FROM {table}")]  # noqa: S608 - a generated name

@@ -63,8 +63,10 @@ def test_what_the_test_stopped_is_not_waited_for(cluster, apply, caplog):
     assert f"{cluster.namespace}/" not in str(raised.value) + caplog.text
 
 def test_the_trials_end_with_the_first_check_if_it_finds_no_database(cluster, monkeypatch):
-    evaluated, evaluate = [], inline_checks._evaluate
-    monkeypatch.setattr(inline_checks, "_evaluate", lambda *args: evaluated.append(args[0].spec.id) or evaluate(*args))
+    evaluated, evaluate = [], inline_checks.InlineChecks._evaluate
+    monkeypatch.setattr(
+        inline_checks.InlineChecks, "_evaluate", lambda *args: evaluated.append(args[1].spec.id) or evaluate(*args)
+    )
     with pytest.raises(Inconclusive, match="AVL-DBS-009"):
         cluster.check_databases()
     assert evaluated == ["AVL-DBS-001"]

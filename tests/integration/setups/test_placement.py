@@ -144,8 +144,9 @@ def blocked(lab: Lab) -> Object:
 def test_a_blocked_drain_fails_quickly(lab: Lab, blocked: Object) -> None:
     """`cluster.drain` raises an AssertionError long before its timeout, and uncordons the node."""
     deadline = clock.Deadline(30)
-    with pytest.raises(Blocked, match="all-replicas/budget-0") as caught:
-        WorkloadFaults(lab.cluster, []).drain(blocked, 120)
+    drain = WorkloadFaults(lab.cluster, []).node_drained(blocked, 120, seconds=0.0)
+    with pytest.raises(Blocked, match="all-replicas/budget-0") as caught, drain:
+        pass
     assert Judge().conclude(caught.value)[0] is Verdict.FAILED
     assert not deadline.passed
     assert not lab.cluster.resource("v1", "Node").get("node-1")["spec"].get("unschedulable")

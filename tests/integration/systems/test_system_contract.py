@@ -193,7 +193,9 @@ class Rig:
         cluster.snapshot.forget()
         with ExitStack() as stack:
             try:
-                inline_checks._Request(request, check.fixtures, values, stack).call(check.function)
+                inline_checks.SuiteFixtures(request, check.fixtures, values, stack).call(
+                    check.function
+                )
             except K8shaError as caught:
                 error = caught
         assert [

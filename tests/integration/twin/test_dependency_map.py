@@ -253,11 +253,12 @@ def test_the_impact_analysis_is_compared_with_the_cluster(source: Source) -> Non
 
 TEST = """
 from dataclasses import replace
+from pytest_k8sha.clusters.dependencies.declared import declared_map
 from pytest_k8sha.plugin.recording import dependencies
 from pytest_k8sha.plugin import session
 
 def test_pay(cluster, request):
-    [edge] = [e for e in dependencies.declared_edges_of(cluster, ["shop"]) if e.source == "configmap"]
+    [edge] = [e for e in declared_map(cluster.snapshot, ["shop"]).edges if e.source == "configmap"]
     observed = replace(edge, source="observed", detail="test_pay")
     for edges in ([observed], [replace(observed, need="optional")], [observed]):
         dependencies.record_edges(session.of(request.config), cluster, edges)

@@ -89,12 +89,12 @@ class RecordedCase:
 
         fixtures = {**check.fixtures, **FIXTURES, **self.case.setup.fixtures}
         outer = SimpleNamespace(config=self.config)
-        request = inline_checks._Request(outer, fixtures, values, stack)
+        suite = inline_checks.SuiteFixtures(outer, fixtures, values, stack)
         try:
             if check.spec.requires:
-                cluster = request.getfixturevalue("cluster")
+                cluster = suite.value("cluster")
                 _require_capabilities(cluster, cluster.name, check.spec.requires)
-            request.call(check.function)
+            suite.call(check.function)
         except K8shaError as caught:
             error = caught
 

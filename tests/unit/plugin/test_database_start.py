@@ -12,8 +12,8 @@ from pytest_k8sha.plugin.fixture_support import inline_checks
 def observe(monkeypatch, results, timeout, missing=()):
     """Returns the results of the first check that the wait did not ask for."""
     cluster = SimpleNamespace(capabilities=SimpleNamespace(missing=lambda _: missing))
-    monkeypatch.setattr(inline_checks, "_evaluate", lambda *_: results.pop(0))
-    inline_checks.await_databases(None, cluster, ["shop"], None, timeout)
+    monkeypatch.setattr(inline_checks.InlineChecks, "_evaluate", lambda *_: results.pop(0))
+    inline_checks.InlineChecks(None, cluster, ["shop"], None).await_databases(timeout)
     return results
 
 

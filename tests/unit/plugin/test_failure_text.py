@@ -62,7 +62,7 @@ def test_reason_without_findings() -> None:
 
 def test_message_is_one_line() -> None:
     """pytest's short summary gets one line that begins with the check."""
-    body = Body.of(result(reason="a\nb\n  c"), "text")
+    body = Body.of(result(reason="a\nb\n  c"), "text", ("test_a.py", 0, "test_a"))
     assert body.reprcrash.message == "TST-BOD-001: a b c"
     assert str(body) == "text"
 

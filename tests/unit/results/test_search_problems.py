@@ -13,7 +13,6 @@ from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.safety.hash_chain import Record
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.experiments.calls.problems import REMEDIES
-from pytest_k8sha.plugin.searches.search_problems import record_problem
 from pytest_k8sha.results import searches, threshold
 from pytest_k8sha.results.formats.exports import as_sarif
 from pytest_k8sha.results.html.run_page import render
@@ -36,10 +35,9 @@ def failed_test(findings, test="test_order", **fields):
 def search(found, test="test_order", namespace="k8sha-test-0123456789", seen="it fails"):
     judge = Judge()
     for kind, call in found:
-        record_problem(
-            judge,
-            kind=kind,
-            caller=ObjectRef("Deployment", "web", namespace, "apps/v1"),
+        judge.failed(
+            code=kind,
+            about=ObjectRef("Deployment", "web", namespace, "apps/v1"),
             subject=call,
             seen=seen,
             remedy=f"remedy-for-{kind}",

@@ -20,7 +20,6 @@ from pytest_k8sha.experiments.probes.measurement import Measurement, read_back
 from pytest_k8sha.experiments.probes.objective import pace
 from pytest_k8sha.experiments.probes.outage import Fault, Outage
 from pytest_k8sha.experiments.writes.data_loss.ledger import Ledger
-from pytest_k8sha.experiments.writes.data_loss.loss import compare
 from pytest_k8sha.experiments.writes.data_loss.stores import ConfigMapStore
 
 if TYPE_CHECKING:
@@ -94,7 +93,7 @@ class LossMeasurement:
         """Checks that every acknowledged write is still stored."""
         writes = Subject(f"acknowledged writes: {subject}", ObjectRef.for_name(name or subject))
         try:
-            loss = compare(ledger, read_back(store))
+            loss = ledger.compare(read_back(store))
         except K8shaError as error:
             self.judge.inconclusive(writes, str(error))
             return

@@ -70,21 +70,6 @@ class WorkloadFaults:
         with self._killed(workload, container) as name:
             return name
 
-    def drain(self, workload: Object, timeout: float) -> str:
-        """Runs `node_drained` with an empty block, and returns the node's name."""
-        with self.node_drained(workload, timeout, seconds=0.0) as node:
-            return node
-
-    def lose_nodes(self, workload: Object, domain: str, seconds: float) -> str:
-        """Runs `nodes_lost` for ``seconds``, and returns the name of the node or zone."""
-        with self.nodes_lost(workload, domain, seconds) as name:
-            return name
-
-    def lose_cluster(self, seconds: float) -> None:
-        """Runs `cluster_lost` for ``seconds``."""
-        with self.cluster_lost(seconds):
-            pass
-
     def flood(self, workload: Object, resources: Object, seconds: float) -> float:
         """Loads the CPUs of the workload's nodes for ``seconds``. Returns the fewest cores that one load pod used."""
         with self._flooded(workload, resources, seconds) as cores:

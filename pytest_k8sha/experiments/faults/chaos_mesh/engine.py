@@ -63,21 +63,14 @@ class ChaosMesh:
     """Runs Chaos Mesh experiments on one cluster, one at a time per instance.
 
     ``meter`` replaces the built-in meter, or supplies one for a kind that has none (see
-    `pytest_k8sha.experiments.faults.chaos_mesh.effects`). ``tell`` is called with each recovery step.
+    `pytest_k8sha.experiments.faults.chaos_mesh.effects`).
     """
 
     name = "Chaos Mesh"
 
-    def __init__(
-        self,
-        cluster: ConnectedCluster,
-        *,
-        meter: Meter | None = None,
-        tell: Callable[[RecoveryStep], None] | None = None,
-    ) -> None:
+    def __init__(self, cluster: ConnectedCluster, *, meter: Meter | None = None) -> None:
         self._cluster = cluster
         self._meter = meter
-        self._on_step = tell
         self._pods: dict[str, Object] = {}
         self._selected: list[tuple[EmbeddedExperiment, list[Object]]] = []
         """Each part, with the pods that its mode has picked."""
@@ -411,7 +404,7 @@ class ChaosMesh:
         if self._created is None:
             return ""
 
-        steps = RecoverySteps(self._on_step)
+        steps = RecoverySteps()
         idle = partial(controller_lease.release_stale_lease, self._cluster)
         leads = partial(controller_lease.leading_since, self._cluster)
         pods = tuple(self._affected_pods())

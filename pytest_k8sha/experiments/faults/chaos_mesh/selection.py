@@ -8,7 +8,7 @@ from __future__ import annotations
 import math
 import random
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of, value_at
@@ -28,7 +28,7 @@ class Selection:
     mode: str
     value: str = ""
     own: str = ""
-    unknown: tuple[str, ...] = field(default=())
+    unknown: tuple[str, ...] = ()
     """Selector fields that this class does not evaluate. It knows all fields of Chaos Mesh 2.8."""
 
     @classmethod

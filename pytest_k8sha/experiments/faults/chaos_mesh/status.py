@@ -11,24 +11,20 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any
 
+from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.timestamps import parse_timestamp
 
 INJECTED = "Injected"
-NOT_INJECTED = "Not Injected"
-RUN = "Run"
-STOP = "Stop"
 
 
 @dataclass(frozen=True)
 class Record:
     """One target of an experiment. ``id`` is ``NAMESPACE/NAME``, with ``/CONTAINER`` for kinds that take containers.
 
-    ``injected`` and ``recovered`` count how often the controller has applied and undone the fault. ``key`` names the
-    selector that chose the target.
+    ``injected`` and ``recovered`` count how often the controller has applied and undone the fault.
     """
 
     id: str
-    key: str
     phase: str
     injected: int
     recovered: int
@@ -53,7 +49,6 @@ class Record:
         ]
         return cls(
             id=str(data.get("id", "")),
-            key=str(data.get("selectorKey", "")),
             phase=str(data.get("phase", "")),
             injected=int(data.get("injectedCount") or 0),
             recovered=int(data.get("recoveredCount") or 0),
@@ -69,33 +64,14 @@ class Record:
 
 @dataclass(frozen=True)
 class Status:
-    """The status of an experiment. ``conditions`` maps each condition to whether it is true."""
+    """The status of an experiment."""
 
-    desired: str
-    conditions: Mapping[str, bool]
     records: tuple[Record, ...]
-    reasons: tuple[str, ...] = ()
-    """The reasons that the conditions give."""
 
     @classmethod
     def of(cls, obj: Mapping[str, Any]) -> Status:
-        status = obj.get("status") or {}
-        experiment = status.get("experiment") or {}
-        records = experiment.get("containerRecords") or []
-
-        conditions = {}
-        reasons = []
-        for condition in status.get("conditions") or []:
-            conditions[str(condition.get("type"))] = condition.get("status") == "True"
-            if condition.get("reason"):
-                reasons.append(str(condition["reason"]))
-
-        return cls(
-            desired=str(experiment.get("desiredPhase", "")),
-            conditions=conditions,
-            records=tuple(Record.of(record) for record in records),
-            reasons=tuple(reasons),
-        )
+        records = value_at(obj, "status.experiment.containerRecords") or []
+        return cls(tuple(map(Record.of, records)))
 
     @property
     def injected(self) -> bool:
@@ -122,18 +98,6 @@ class Status:
             if r.applied and parse_timestamp(r.applied) + second <= since
         }
         return tuple(sorted({*pods, *self.pods} - injected))
-
-    @property
-    def recovered(self) -> bool:
-        """Whether every record was injected and then recovered; an experiment that never began has not recovered."""
-        undone = all(
-            r.injected >= 1 and r.recovered >= 1 and r.phase == NOT_INJECTED for r in self.records
-        )
-        return self.desired == STOP and bool(self.records) and undone
-
-    @property
-    def paused(self) -> bool:
-        return self.conditions.get("Paused", False)
 
     @property
     def pods(self) -> tuple[str, ...]:

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections import ChainMap
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Mapping
 from types import MappingProxyType
 from typing import TYPE_CHECKING
 
@@ -22,23 +21,6 @@ if TYPE_CHECKING:
 
 ENGINES: Engines = {"members": MembersEngine, "nodes": NodesEngine, "pods": PodsEngine}
 """The built-in engine for each target block."""
-
-
-class _InstalledEngines(Mapping[str, "Callable[[ConnectedCluster], ChaosEngine]"]):
-    """A view of `CHAOS_ENGINES` by API group. It imports no engine until it is read."""
-
-    def __getitem__(self, group: str) -> Callable[[ConnectedCluster], ChaosEngine]:
-        return {engine.group: engine.create for engine in CHAOS_ENGINES}[group]
-
-    def __iter__(self) -> Iterator[str]:
-        return iter(dict.fromkeys(engine.group for engine in CHAOS_ENGINES))
-
-    def __len__(self) -> int:
-        return sum(1 for _ in self)
-
-
-MANIFESTS: Engines = ChainMap({}, _InstalledEngines())  # type: ignore[arg-type]  # only the first map is written
-"""The engine for each API group whose manifests an experiment may contain."""
 
 
 def engine_for(
@@ -67,7 +49,7 @@ def engine_for(
         return ENGINES[spec.block](cluster)
 
     group = str(spec.manifest.object.get("apiVersion", "")).partition("/")[0]
-    engines = {**MANIFESTS, **extra_engines}
+    engines = {engine.group: engine.create for engine in CHAOS_ENGINES} | dict(extra_engines)
     if group not in engines:
         raise NotEvaluated(
             f"{experiment.name}: no chaos engine supports this API group",

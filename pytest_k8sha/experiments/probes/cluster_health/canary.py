@@ -18,9 +18,9 @@ PLACED = 60.0
 """Seconds for its pod to be created, scheduled and ready, even by controllers that have just taken over."""
 
 
-def deployment(name: str, *, near: str = "", toleration: int = 1) -> dict[str, Any]:
+def deployment(name: str, *, near: str = "") -> dict[str, Any]:
     """Returns a one-pod Deployment that every Pod Security level admits. The pod prefers the node ``near``, and is
-    evicted from a lost node after ``toleration`` seconds."""
+    evicted from a lost node after a second."""
     container = {
         "name": "pause",
         "image": IMAGE,
@@ -35,7 +35,7 @@ def deployment(name: str, *, near: str = "", toleration: int = 1) -> dict[str, A
             "runAsUser": 65535,
             "seccompProfile": {"type": "RuntimeDefault"},
         },
-        "tolerations": lost_node_tolerations(toleration),
+        "tolerations": lost_node_tolerations(1),
         "containers": [container],
     }
     if near:

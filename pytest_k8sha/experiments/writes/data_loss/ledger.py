@@ -172,7 +172,7 @@ class Ledger:
 
         Raises `Inconclusive` if no write was acknowledged, since nothing could be lost.
         """
-        return compare(self, read, earlier, inject)
+        return compare(self.path, dict(self.attempts), read, earlier, inject)
 
     def close(self) -> None:
         with self._lock:

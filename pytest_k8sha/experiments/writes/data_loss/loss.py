@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from hashlib import sha256
 from itertools import takewhile
 from math import inf
 from pathlib import Path
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive, UsageError
 from pytest_k8sha.core.finding import Subject
@@ -143,18 +143,9 @@ class Loss:
         return f"of {self.acknowledged} acknowledged: " + ", ".join(parts)
 
 
-class Attempts(Protocol):
-    """The part of a `pytest_k8sha.experiments.writes.data_loss.ledger.Ledger` that a comparison needs."""
-
-    @property
-    def path(self) -> Path: ...
-
-    @property
-    def attempts(self) -> Mapping[int, Attempt]: ...
-
-
 def compare(
-    ledger: Attempts,
+    path: Path,
+    attempts: dict[int, Attempt],
     read: Iterable[Record],
     earlier: Sequence[Reading] = (),
     inject: Interval | None = None,
@@ -166,7 +157,6 @@ def compare(
 
     Raises `Inconclusive` if nothing was acknowledged: no data is never a pass.
     """
-    attempts = dict(ledger.attempts)
 
     def with_outcome(outcome: WriteOutcome) -> set[int]:
         return {seq for seq, attempt in attempts.items() if attempt.outcome is outcome}
@@ -174,7 +164,7 @@ def compare(
     acknowledged = with_outcome(WriteOutcome.OK)
     if not acknowledged:
         raise Inconclusive(
-            f"no write of the ledger {ledger.path} was acknowledged ({len(attempts)} attempted), so none can be lost"
+            f"no write of the ledger {path} was acknowledged ({len(attempts)} attempted), so none can be lost"
         )
 
     copies: Counter[int] = Counter()

@@ -1,4 +1,4 @@
-"""Stores that the ledger writes to: Kubernetes objects, a file in a pod, an HTTP service, a database table.
+"""Stores that the ledger writes to: Kubernetes objects, a file in a pod, and an HTTP service.
 
 An outcome is *fail* only if the write is known not to have happened. Anything uncertain, such as a timeout or a 5xx
 after the request was sent, is *info*.
@@ -8,12 +8,10 @@ from __future__ import annotations
 
 import base64
 import json
-import re
-from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
 from pytest_k8sha.clusters.kube.streaming.execute import ExecResult, execute
-from pytest_k8sha.core.errors import ApiError, Inconclusive, K8shaError, TransportError, UsageError
+from pytest_k8sha.core.errors import ApiError, Inconclusive, K8shaError, TransportError
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.network import http_request
 from pytest_k8sha.experiments.writes.data_loss.writes import Record, WriteOutcome
@@ -77,7 +75,9 @@ class ConfigMapStore:
         for item in self._maps.list(self._namespace):
             name, _, number = item["metadata"]["name"].rpartition("-")
             if name == self.name:
-                records.append(_record(number, (item.get("binaryData") or {}).get("payload", "")))
+                records.append(
+                    decoded_record(number, (item.get("binaryData") or {}).get("payload", ""))
+                )
         return records
 
 
@@ -121,7 +121,7 @@ class FileStore:
             )
 
         lines = [line.partition(" ") for line in done.stdout.splitlines()]
-        return [_record(number, text) for number, _, text in lines]
+        return [decoded_record(number, text) for number, _, text in lines]
 
     def _run(self, timeout: float, script: str, *arguments: str) -> ExecResult:
         command = ["sh", "-c", script, "ledger", self._path, *arguments]
@@ -184,7 +184,7 @@ class HttpStore:
                 f"{self._url} returned HTTP {reply.status} without the payloads by number"
             )
 
-        return [_record(str(number), str(text)) for number, text in pairs]
+        return [decoded_record(str(number), str(text)) for number, text in pairs]
 
 
 class SqlRefused(K8shaError):
@@ -207,86 +207,6 @@ class Sql(Protocol):
         """
 
 
-class SqlStore:
-    """A store that inserts one row per write. The table has no key, so that duplicates are stored and detected.
-
-    ``returning`` is an expression that the database returns for each write; ``returned`` holds the values by number.
-    """
-
-    def __init__(self, sql: Sql, table: str, *, returning: str = "") -> None:
-        if not re.fullmatch(r"[a-z_][a-z0-9_]{0,62}", table):
-            raise UsageError(
-                "a table name may contain only lower-case letters, digits and underscores",
-                value=table,
-            )
-
-        self._sql = sql
-        self._table = table
-        self._returning = f" RETURNING {returning}" if returning else ""
-        self.returned: dict[int, str] = {}
-
-    def prepare(self) -> None:
-        """Creates the table unless it exists."""
-        self._sql(
-            f"CREATE TABLE IF NOT EXISTS {self._table} (seq BIGINT NOT NULL, payload TEXT NOT NULL)"
-        )
-
-    def write(self, seq: int, payload: bytes) -> WriteOutcome:
-        try:
-            # A validated name, a number and base64: no SQL injection is possible.
-            values = f"({seq:d}, '{_encoded(payload)}')"
-            rows = self._sql(
-                f"INSERT INTO {self._table} (seq, payload) VALUES {values}{self._returning}"  # noqa: S608
-            )
-        except SqlRefused:
-            return WriteOutcome.FAIL
-        except K8shaError:
-            return WriteOutcome.INFO
-
-        if rows:
-            self.returned[seq] = str(rows[0][0])
-        return WriteOutcome.OK
-
-    def read(self) -> list[Record]:
-        rows = self._sql(f"SELECT seq, payload FROM {self._table}")  # noqa: S608 - a checked name
-        return [_record(str(seq), str(payload)) for seq, payload in rows]
-
-
-class DbApi:
-    """An adapter for a DB-API 2.0 driver (PEP 249) that opens a connection for each statement.
-
-    ``refused`` are the driver's errors that imply a rollback, such as ``IntegrityError``; ``error`` is their base
-    class.
-    """
-
-    def __init__(
-        self,
-        connect: Callable[[], Any],
-        *,
-        error: type[Exception],
-        refused: Sequence[type[Exception]] = (),
-    ) -> None:
-        self._connect = connect
-        self._error = error
-        self._refused = tuple(refused)
-
-    def __call__(self, statement: str) -> list[tuple[Any, ...]]:
-        try:
-            connection = self._connect()
-            try:
-                cursor = connection.cursor()
-                cursor.execute(statement)
-                rows = [tuple(row) for row in cursor.fetchall()] if cursor.description else []
-                connection.commit()
-            finally:
-                connection.close()
-        except self._refused as error:
-            raise SqlRefused(str(error)) from error
-        except self._error as error:
-            raise Inconclusive(f"the outcome of the SQL statement is unknown: {error}") from error
-        return rows
-
-
 def outcome_of_status(status: int) -> WriteOutcome:
     """Returns the outcome of a write that got an HTTP status of 300 or more."""
     if status < 500 and status not in _UNDECIDED:
@@ -298,7 +218,7 @@ def _encoded(payload: bytes) -> str:
     return base64.b64encode(payload).decode()
 
 
-def _record(number: str, text: str) -> Record:
+def decoded_record(number: str, text: str) -> Record:
     """Decodes a stored record. If its number is invalid, ``seq`` is None; invalid content counts as corrupt."""
     try:
         payload = base64.b64decode(text, validate=True)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import os
 import resource
-import sqlite3
 import threading
 from collections import Counter
 from contextlib import closing, contextmanager
@@ -25,7 +24,7 @@ from pytest_k8sha.experiments.probes.interval import Interval
 from pytest_k8sha.experiments.probes.thresholds import verdict
 from pytest_k8sha.experiments.writes.data_loss.ledger import Ledger
 from pytest_k8sha.experiments.writes.data_loss.loss import Reading
-from pytest_k8sha.experiments.writes.data_loss.stores import DbApi, HttpStore, SqlRefused, SqlStore
+from pytest_k8sha.experiments.writes.data_loss.stores import HttpStore
 from pytest_k8sha.experiments.writes.data_loss.writer import LedgerWriter
 from pytest_k8sha.experiments.writes.data_loss.writes import Attempt, Record, WriteOutcome
 from tests.beside import served, soon
@@ -434,78 +433,6 @@ class TestBackgroundWriter:
 
         with pytest.raises(Inconclusive, match="writer failed"):
             close_ledger_while_writing()
-
-
-def sqlite(folder, refused=sqlite3.IntegrityError):
-    return DbApi(
-        lambda: sqlite3.connect(folder / "db.sqlite"), error=sqlite3.Error, refused=[refused]
-    )
-
-
-class TestSqlStore:
-    @pytest.fixture
-    def sql(self, tmp_path):
-        return sqlite(tmp_path)
-
-    @pytest.fixture
-    def store(self, sql):
-        store = SqlStore(sql, "ledger")
-        store.prepare()
-        return store
-
-    def test_rows_are_read_back_unchanged(self, store, ledger):
-        write(ledger, store, 5)
-
-        assert ledger.compare(store.read()).clean
-
-    def test_the_returning_expression_is_recorded(self, sql):
-        store = SqlStore(sql, "ledger", returning="seq * 2")
-        store.prepare()
-
-        outcome = store.write(6, b"")
-
-        assert outcome is WriteOutcome.OK
-        assert store.returned == {6: "12"}
-
-    def test_changes_to_the_table_are_detected(self, sql, store, ledger):
-        write(ledger, store, 5)
-        sql("DELETE FROM ledger WHERE seq = 4")
-        sql("UPDATE ledger SET payload = 'x' WHERE seq = 2")
-        sql("INSERT INTO ledger SELECT seq, payload FROM ledger WHERE seq = 1")
-
-        loss = ledger.compare(store.read())
-
-        assert loss.lost == [4]
-        assert loss.holes == [4]
-        assert loss.corrupt == [2]
-        assert loss.duplicate == [1]
-
-    def test_a_constraint_violation_is_a_failed_write(self, sql, store):
-        sql("CREATE UNIQUE INDEX once ON ledger (seq)")
-        store.write(1, b"")
-
-        assert store.write(1, b"") is WriteOutcome.FAIL
-
-    def test_any_other_error_makes_the_outcome_unknown(self, sql, store):
-        sql("DROP TABLE ledger")
-
-        assert store.write(9, b"") is WriteOutcome.INFO
-
-    def test_a_failed_read_is_inconclusive(self, sql, store):
-        sql("DROP TABLE ledger")
-
-        with pytest.raises(Inconclusive):
-            store.read()
-
-    def test_the_caller_chooses_which_errors_are_refusals(self, tmp_path):
-        sql = sqlite(tmp_path, refused=sqlite3.Error)
-
-        with pytest.raises(SqlRefused):
-            sql("SELECT nothing")
-
-    def test_a_table_name_cannot_contain_sql(self, sql):
-        with pytest.raises(UsageError):
-            SqlStore(sql, "ledger; DROP TABLE users")
 
 
 class StoreHandler(BaseHTTPRequestHandler):

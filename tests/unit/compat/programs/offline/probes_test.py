@@ -1,7 +1,6 @@
 # ruff: noqa: TID251
 """How long a service of this machine is down, and what a database loses with it."""
 
-import sqlite3
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from time import monotonic
@@ -19,7 +18,7 @@ from pytest_k8sha import (
     check,
     experiment_spec,
 )
-from pytest_k8sha.experiments.writes.data_loss.stores import DbApi, SqlStore
+from pytest_k8sha.extension import Record, WriteOutcome
 
 
 class Shop(BaseHTTPRequestHandler):
@@ -82,11 +81,20 @@ def test_function(shop):
         availability(shop, objective="downtime <= 5")
 
 
+class Store:
+    def __init__(self):
+        self.records = []
+
+    def write(self, seq, payload):
+        self.records.append(Record(seq, payload))
+        return WriteOutcome.OK
+
+    def read(self):
+        return list(self.records)
+
+
 def test_ledger(tmp_path, eventually):
-    database = tmp_path / "shop.db"
-    sql = DbApi(lambda: sqlite3.connect(database, timeout=30), error=sqlite3.Error)
-    store = SqlStore(sql, "ledger")
-    store.prepare()
+    store = Store()
     ledger = Ledger.open(tmp_path / "ledger.jsonl")
     with LedgerWriter(ledger, store, rate=50, threads=1):
         eventually(lambda: len(ledger.attempts) > 5, timeout=60)

@@ -37,10 +37,9 @@ def status(*records: dict[str, Any], desired: str = "Run", **conditions: str) ->
 
 
 def test_an_object_without_status_proves_nothing() -> None:
-    """What the controller has not looked at is neither injected nor recovered, and says so."""
+    """What the controller has not looked at is not injected, and says so."""
     empty = Status.of({})
     assert not empty.injected
-    assert not empty.recovered
     assert "no target was selected" in empty.describe()
     assert "no pod is selected" in empty.describe(("no pod is selected",))
 
@@ -50,11 +49,9 @@ def test_all_recovered_without_an_injection_is_no_recovery() -> None:
     never = status(
         record("Not Injected", 0, 0), desired="Stop", AllRecovered="True", Selected="True"
     )
-    assert never.conditions["AllRecovered"]
-    assert not never.recovered
     assert not never.ever_injected
     done = status(record("Not Injected", 1, 1), desired="Stop", AllRecovered="True")
-    assert done.recovered
+    assert done.ever_injected
 
 
 @pytest.mark.parametrize(
@@ -71,12 +68,6 @@ def test_all_recovered_without_an_injection_is_no_recovery() -> None:
 def test_injected_means_every_record_now(records: list[dict[str, Any]], injected: bool) -> None:
     """One target that is missed, or one on its way, is no injection; neither is a phase without a count."""
     assert status(*records, AllInjected="True").injected is injected
-
-
-def test_a_recovery_that_is_asked_for_and_not_done() -> None:
-    """While the desired phase is Run, or a record is still injected, nothing has been recovered."""
-    assert not status(record("Not Injected", 1, 1), desired="Run").recovered
-    assert not status(record("Injected", 1, 0), desired="Stop").recovered
 
 
 def test_the_controllers_own_words() -> None:
@@ -112,9 +103,3 @@ def test_what_a_controller_that_died_did_not_write_down() -> None:
     )
     since = datetime(2026, 5, 1, 9, 59, 59, 500_000, tzinfo=UTC)
     assert seen.unwritten(["shop/a", "shop/d"], since) == ("shop/b", "shop/c", "shop/d")
-
-
-def test_paused_is_read_from_its_condition() -> None:
-    """A pause is told by the condition, not guessed from the records."""
-    assert status(record(), Paused="True").paused
-    assert not status(record(), Paused="False").paused
