@@ -62,6 +62,11 @@ def load_balancer_addresses(obj: Object) -> list[str]:
     return [address for address in addresses if address]
 
 
+def is_headless(service: Object) -> bool:
+    """Whether a Service has no cluster IP, so that its name resolves to the addresses of its pods."""
+    return bool(value_at(service, "spec.clusterIP") == "None")
+
+
 def is_exposed(service: Object) -> bool:
     """Whether clients outside the cluster can connect to a Service."""
     spec = service.get("spec") or {}

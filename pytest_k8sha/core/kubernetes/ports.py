@@ -26,6 +26,14 @@ def ports_of(containers: Iterable[Mapping[str, Any]]) -> list[Object]:
     return [port for container in containers for port in container.get("ports") or []]
 
 
+def host_ports(pod_spec: Mapping[str, Any]) -> list[tuple[int, str, str]]:
+    """Returns the number, the protocol and the address of each port of the node that a pod occupies."""
+    # With hostNetwork, each container port is a port of the node.
+    key = "containerPort" if pod_spec.get("hostNetwork") else "hostPort"
+    taken = [port for port in ports_of(long_running(pod_spec)) if port.get(key)]
+    return [(port[key], protocol_of(port), port.get("hostIP", "")) for port in taken]
+
+
 def declared_numbers(containers: Iterable[Mapping[str, Any]]) -> set[int]:
     """Returns the numbers of the ports that containers declare, for any protocol."""
     return {port.get("containerPort", 0) for port in ports_of(containers)}

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.probes import timing_of
 from pytest_k8sha.core.kubernetes.timestamps import seconds_or_zero
 
 if TYPE_CHECKING:
@@ -37,10 +38,7 @@ def failing_probe(pod: Object, container: Object, termination: Object) -> str:
         if not probe:
             continue
 
-        delay = probe.get("initialDelaySeconds", 0)
-        period = probe.get("periodSeconds", 10)
-        failures = probe.get("failureThreshold", 3)
-        timeout = probe.get("timeoutSeconds", 1)
+        delay, period, timeout, failures, _ = timing_of(probe)
 
         # The first attempt comes at any time within one period.
         earliest = max(1, delay + (failures - 1) * period)

@@ -13,11 +13,9 @@ from pytest_k8sha.core.kubernetes import limit_ranges
 from pytest_k8sha.core.kubernetes.autoscalers import min_active_replicas
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.kubernetes.containers import long_running
-from pytest_k8sha.core.kubernetes.disruption_budgets import budget_selects
 from pytest_k8sha.core.kubernetes.image_names import program_of
 from pytest_k8sha.core.kubernetes.objects import Object, labels_of, value_at
-from pytest_k8sha.core.kubernetes.owners import controller
-from pytest_k8sha.core.kubernetes.pod_status import is_serving, is_terminated
+from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.ports import (
     declared_numbers,
     numbers_by_name,
@@ -32,7 +30,6 @@ from pytest_k8sha.models.workloads.indexes import Contents, Indexes
 from pytest_k8sha.models.workloads.objects import age, newest, subject
 from pytest_k8sha.models.workloads.results import require
 from pytest_k8sha.models.workloads.state import (
-    OBSERVED,
     is_database,
     is_monitoring_port,
     may_keep_data,
@@ -40,11 +37,7 @@ from pytest_k8sha.models.workloads.state import (
 from pytest_k8sha.models.workloads.unread_kinds import BUDGET, OPERATOR_WORKLOAD, REPLICATED
 from pytest_k8sha.models.workloads.workload import Workload, role_of
 
-__all__ = [
-    "ALONE", "OBSERVED", "SINGLE_WORKER",
-    "Indexes", "Inventory", "Object", "Workload",
-    "age", "budget_selects", "controller", "is_ready", "is_serving", "is_terminated", "require", "subject",
-]  # fmt: skip
+__all__ = ["ALONE", "SINGLE_WORKER", "Inventory", "Workload", "age", "require", "subject"]
 
 
 _METRICS_SERVICE = re.compile(r"-metrics(-service)?$")
@@ -278,6 +271,10 @@ class Inventory(Contents):
         if not workload.role:
             return pods
         return [pod for pod in pods if role_of(pod) == workload.role]
+
+    def live_pods(self, workload: Workload) -> list[Object]:
+        """Those of `pods_of` that have not terminated."""
+        return [pod for pod in self.pods_of(workload) if not is_terminated(pod)]
 
     def ready_count(self, workload: Workload) -> int:
         """How many of `pods_of` are ready."""

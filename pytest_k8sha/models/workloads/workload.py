@@ -7,10 +7,10 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
 
-from pytest_k8sha.core.kubernetes.containers import long_running, native_sidecars
+from pytest_k8sha.core.kubernetes.containers import native_sidecars
 from pytest_k8sha.core.kubernetes.objects import Object, annotations_of, group_of, labels_of
 from pytest_k8sha.core.kubernetes.owners import owner_of
-from pytest_k8sha.core.kubernetes.ports import ports_of
+from pytest_k8sha.core.kubernetes.ports import host_ports
 from pytest_k8sha.core.kubernetes.selectors import is_label_selector
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.models.admission.injectors import proxy_names
@@ -161,9 +161,7 @@ class Workload:
     @property
     def host_ports(self) -> list[int]:
         """The ports of the node that each of its pods occupies."""
-        # With hostNetwork, each container port is a port of the node.
-        key = "containerPort" if self.pod.get("hostNetwork") else "hostPort"
-        return [port[key] for port in ports_of(long_running(self.pod)) if port.get(key)]
+        return [number for number, _, _ in host_ports(self.pod)]
 
     @property
     def _template(self) -> Object:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import partial
 from random import Random
 
-from pytest_k8sha.checks.availability.workloads.pod_placement import spread
+from pytest_k8sha.checks.availability.workloads.pod_placement import replacements, spread
 from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.models.workloads.model import Inventory, Workload
@@ -175,5 +175,5 @@ def test_replacement_after_a_loss(plane: ControlPlane, random: Random) -> None:
     cases = [
         spread_workload(random, f"r{n}", namespace, f"z{random.randint(2, 4)}") for n in range(100)
     ]
-    results = spread.replaceable(Inventory(cases, nodes=nodes([])))
+    results = replacements.replaceable(Inventory(cases, nodes=nodes([])))
     schedule(plane, "spread: replacement", cases, [result.is_passed for result in results])

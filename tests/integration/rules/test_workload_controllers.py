@@ -8,9 +8,8 @@ from random import Random
 from typing import Any
 
 from pytest_k8sha.checks.availability.disruptions.eviction import evict
-from pytest_k8sha.checks.availability.workloads import references
-from pytest_k8sha.checks.availability.workloads.disruptions import budgets
-from pytest_k8sha.checks.availability.workloads.scaling import scale_down
+from pytest_k8sha.checks.availability.workloads.disruptions import budgets, updates
+from pytest_k8sha.checks.availability.workloads.scaling import autoscalers, scale_down
 from pytest_k8sha.core.clock import Deadline
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.finding import Finding
@@ -196,7 +195,7 @@ def test_rollouts_of_deployments(plane: ControlPlane, random: Random) -> None:
 
     each(create_old_version, cases)
     plane.create(cases)
-    ours = numbers(r"leaves (\d+) serving", budgets.rollout(with_services(cases)))
+    ours = numbers(r"leaves (\d+) serving", updates.rollout(with_services(cases)))
     plane.compare("rollouts of Deployments", cases, ours, kept)
 
 
@@ -245,7 +244,7 @@ def test_rollouts_of_stateful_sets(plane: ControlPlane, random: Random) -> None:
         ]
         return [case["spec"]["replicas"] - old.count(case["metadata"]["name"]) for case in cases]
 
-    ours = numbers(r"stops (\d+) of", budgets.rollout(with_services(cases)))
+    ours = numbers(r"stops (\d+) of", updates.rollout(with_services(cases)))
     plane.compare("rollouts of StatefulSets", cases, ours, replaced)
 
 
@@ -368,7 +367,7 @@ def test_autoscalers(plane: ControlPlane, random: Random) -> None:
         scaled = plane.by_name("Deployment", namespace)
         return [scaled[scaler["metadata"]["name"]]["spec"]["replicas"] for scaler in working]
 
-    ours = [result.is_passed for result in references.autoscalers(inventory, real=False)]
+    ours = [result.is_passed for result in autoscalers.autoscalers(inventory, real=False)]
     working = [scaler for scaler, ok in zip(inventory.autoscalers, ours, strict=True) if ok]
     plane.compare("autoscalers: metrics", cases, ours, active)
     left = numbers(

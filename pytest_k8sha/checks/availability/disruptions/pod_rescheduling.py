@@ -386,7 +386,7 @@ def incomplete_workloads(inventory: Inventory, nodes: Container[str]) -> dict[st
     incomplete: dict[str, str] = {}
     for workload in inventory.scalable:
         pods = inventory.pods_of(workload)
-        ready = sum(is_ready(pod) for pod in pods)
+        ready = inventory.ready_count(workload)
         if ready < workload.replicas and any(stands_on(pod, nodes) for pod in pods):
             incomplete[Subject(workload)] = f"{ready} of {workload.replicas} pods were ready"
     return incomplete

@@ -22,6 +22,7 @@ from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.finding import Finding, ref_of
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.containers import long_running
+from pytest_k8sha.core.kubernetes.endpoints import is_headless
 from pytest_k8sha.core.kubernetes.label_index import LabelIndex
 from pytest_k8sha.core.kubernetes.objects import labels_of
 from pytest_k8sha.core.kubernetes.ports import (
@@ -412,7 +413,7 @@ def _find_too_wide_selector(service: Object, workloads: list[Workload]) -> Findi
     and the clients of a headless Service choose among its pods.
     """
     spec = service["spec"]
-    if len(workloads) < 2 or spec.get("clusterIP") == "None":
+    if len(workloads) < 2 or is_headless(service):
         return None
 
     declared = [(workload, declared_numbers(long_running(workload.pod))) for workload in workloads]

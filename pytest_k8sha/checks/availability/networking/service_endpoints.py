@@ -11,6 +11,7 @@ from pytest_k8sha.clusters.dependencies.routes import ingress_references
 from pytest_k8sha.clusters.dependencies.settings import config_map_names
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.containers import long_running
+from pytest_k8sha.core.kubernetes.endpoints import is_headless
 from pytest_k8sha.core.kubernetes.flags import command_line
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.kubernetes.ports import (
@@ -43,7 +44,7 @@ def dead_endpoints(
     """Yields the failures of a Service that selects these running workloads, and these Jobs and CronJobs."""
     spec = service["spec"]
     # The clients of a headless Service choose the pod and the port themselves.
-    if not workloads or spec.get("clusterIP") == "None":
+    if not workloads or is_headless(service):
         return
 
     yield from _other_pods(service, workloads, jobs)
@@ -259,7 +260,7 @@ def _meant_port(inventory: Inventory, service: Object, port: Object, workload: W
     """Returns the declared port that no Service uses, and that a Service's port seems to mean; 0 if there is none."""
     used = set[object]()
     for other in inventory.services_of(workload):
-        if other["spec"].get("clusterIP") != "None":
+        if not is_headless(other):
             used.update(map(target_of, other["spec"].get("ports") or ()))
 
     is_only_port = len(service["spec"]["ports"]) == 1 and not is_monitoring_port(port)

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.containers import long_running
+from pytest_k8sha.core.kubernetes.endpoints import is_headless
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.ports import declared_numbers, target_container, target_of
 from pytest_k8sha.core.kubernetes.rollouts import is_manual, is_on_delete, partition_of
@@ -125,7 +126,7 @@ def _report_name(service: Object, port: Object, workload: Workload) -> Finding:
 
     # The clients of a headless Service connect to the pods without its ports.
     spec = service["spec"]
-    is_extra_port = spec.get("clusterIP") == "None" and len(spec["ports"]) > 1
+    is_extra_port = is_headless(service) and len(spec["ports"]) > 1
     finding = Finding.failed(
         service,
         seen,

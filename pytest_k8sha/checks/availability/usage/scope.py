@@ -7,11 +7,11 @@ from dataclasses import dataclass
 from functools import cached_property, lru_cache
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.availability.node_pools.generations import POOL_LABELS
+from pytest_k8sha.checks.availability.node_pools.generations import POOL_LABELS, pool_name
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes import quantity
-from pytest_k8sha.core.kubernetes.objects import is_being_deleted, labels_of, name_of
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted, name_of
 from pytest_k8sha.core.kubernetes.owners import owner_of, workload_reference
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.model import ObjectRef
@@ -115,11 +115,8 @@ def _owner(pod: Object) -> Object:
 
 
 def _pool_of(node: Object) -> ObjectRef:
-    labels = labels_of(node)
-    for key in POOL_LABELS:
-        if labels.get(key):
-            return ObjectRef.for_name(f"node pool {labels[key]}")
-    return ObjectRef.of(node)
+    pool = pool_name(node, POOL_LABELS)
+    return ObjectRef.for_name(f"node pool {pool}") if pool else ObjectRef.of(node)
 
 
 def resource(parent: Object | None, field: str, name: str) -> float:

@@ -15,6 +15,7 @@ from pytest_k8sha.core.kubernetes.containers import native_sidecars
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.owners import is_mirror_pod
 from pytest_k8sha.core.kubernetes.pod_status import long_running_statuses
+from pytest_k8sha.core.kubernetes.probes import timing_of
 from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 from pytest_k8sha.models.admission.injectors import proxy_names
 from pytest_k8sha.models.usage.figures import Figure
@@ -56,7 +57,7 @@ def _figure(ref: ObjectRef, pod: Object) -> Figure | None:
     mitigation = ""
     if container.get("startupProbe"):
         kind = "startup"
-        failures = math.ceil(2 * allowed / _period(container["startupProbe"]))
+        failures = math.ceil(2 * allowed / timing_of(container["startupProbe"]).period)
         remedy = f"raise startupProbe.failureThreshold of container {name} to {failures}"
     else:
         kind = "liveness"
@@ -125,8 +126,8 @@ def _is_duration_of_start(seconds: float, container: Object) -> bool:
         return False
 
     # If the first probe succeeded, the time is only the configured delay.
-    for probe in filter(None, [startup, readiness]):
-        if seconds <= probe.get("initialDelaySeconds", 0) + _lag(probe) + 1:
+    for timing in map(timing_of, filter(None, [startup, readiness])):
+        if seconds <= timing.delay + timing.successes * timing.period + 1:
             return False
 
     # A longer start would have been killed, so the pod was unready for a while after its start.
@@ -136,19 +137,7 @@ def _is_duration_of_start(seconds: float, container: Object) -> bool:
 def _allowed(container: Object) -> int:
     """Returns the seconds after which a container that does not respond is restarted; 0 if it never is."""
     probe = container.get("startupProbe") or container.get("livenessProbe")
-    if not probe:
-        return 0
-    delay = probe.get("initialDelaySeconds", 0)
-    return int(delay + probe.get("failureThreshold", 3) * _period(probe))
-
-
-def _period(probe: Object) -> int:
-    return int(probe.get("periodSeconds") or 10)
-
-
-def _lag(probe: Object) -> int:
-    """Returns how long a probe can take to notice that the container has started."""
-    return _period(probe) * int(probe.get("successThreshold") or 1)
+    return timing_of(probe).first_failure if probe else 0
 
 
 def _target(probe: Object) -> object:

@@ -7,17 +7,17 @@ from dataclasses import replace
 from itertools import islice
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.availability.networking.selector_targets import selectors
 from pytest_k8sha.checks.availability.workloads.disruptions import surge
 from pytest_k8sha.checks.availability.workloads.fixes import replicas as replica_fixes
 from pytest_k8sha.checks.availability.workloads.fixes import services as service_fixes
 from pytest_k8sha.checks.availability.workloads.fixes.planner import with_fixes
 from pytest_k8sha.checks.availability.workloads.pod_placement.confinement import POD, confinement
 from pytest_k8sha.checks.availability.workloads.scaling import shared_claims
-from pytest_k8sha.checks.availability.workloads.scaling.autoscalers import WARM_UP, autoscalers
 from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.endpoints import is_headless
 from pytest_k8sha.core.kubernetes.image_names import program_of
+from pytest_k8sha.core.kubernetes.objects import name_of, namespace_of
 from pytest_k8sha.core.kubernetes.selectors import text
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
 from pytest_k8sha.core.text import plural
@@ -32,8 +32,6 @@ from pytest_k8sha.models.workloads.state import is_database
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge
-
-__all__ = ["WARM_UP", "autoscalers", "replicas", "selectors", "stateful_services"]
 
 
 @check(
@@ -220,12 +218,11 @@ def _why_one_is_enough(inventory: Inventory, workload: Workload) -> str:
 
 def _lists_peers(inventory: Inventory, service: Object) -> bool:
     """Whether a Service is headless and selects several workloads, as one for a gossip protocol does."""
-    spec = service["spec"]
-    if spec.get("clusterIP") != "None":
+    if not is_headless(service):
         return False
 
     templates = inventory.indexes.template_labels(service["metadata"].get("namespace", ""))
-    selected = templates.select({"matchLabels": spec["selector"]})
+    selected = templates.select({"matchLabels": service["spec"]["selector"]})
     return len(list(islice(selected, 2))) == 2
 
 
@@ -235,11 +232,8 @@ def _precondition(topology: Topology, workload: Workload, least: int) -> str:
     if cause and not cause.scalable and cause.field != f"{POD}.volumes":
         return f"; but first {cause.remedy}, as {cause.reason}"
 
-    obstacle = surge.obstacle(
-        topology.inventory, topology.autoscalers, workload, least - workload.replicas - 1
-    )
-    blocks = obstacle and obstacle.certain and not obstacle.claim and workload.replicas < least
-    if obstacle and blocks:
+    obstacle = surge.obstacle(topology, workload, least - workload.replicas - 1)
+    if obstacle and obstacle.certain and not obstacle.claim and workload.replicas < least:
         return f"; but first {obstacle.remedy}, as {obstacle.reason}"
     return ""
 
@@ -311,9 +305,7 @@ def check_headless_services(inventory: Inventory, judge: Judge) -> None:
 @remedies.for_any_kind
 def stateful_services(inventory: Inventory) -> Iterator[Finding]:
     """The ``serviceName`` of each StatefulSet is a headless Service that selects its pods, so their names resolve."""
-    services = {
-        (s["metadata"].get("namespace", ""), s["metadata"]["name"]): s for s in inventory.services
-    }
+    services = {(namespace_of(s), name_of(s)): s for s in inventory.services}
     for workload in inventory.workloads_of_kind("StatefulSet"):
         if workload.derived:
             continue
@@ -333,7 +325,7 @@ def stateful_services(inventory: Inventory) -> Iterator[Finding]:
             observation = f"serviceName {name}: there is no such Service"
             code = "missing-service"
             remedy = f"create the Service {name} {headless}"
-        elif (governing.get("spec") or {}).get("clusterIP") != "None":
+        elif not is_headless(governing):
             observation = (
                 f"serviceName {name}: the Service is not headless, so its pods have no DNS records"
             )

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.objects import name_of, namespace_of, value_at
 from pytest_k8sha.core.kubernetes.pod_status import long_running_statuses
 from pytest_k8sha.core.kubernetes.storage import claim_template_names, stateful_set_claim
 from pytest_k8sha.models.workloads.model import Inventory, Workload, require
@@ -51,10 +51,7 @@ def check_health(cluster: Cluster, inventory: Inventory, judge: Judge) -> None:
 
 def health(inventory: Inventory, claims: Iterable[Mapping[str, Any]]) -> Iterator[Finding]:
     """Evaluates the health of each StatefulSet. ``claims`` are all PersistentVolumeClaims."""
-    phases = {}
-    for claim in claims:
-        key = (claim["metadata"].get("namespace", ""), claim["metadata"]["name"])
-        phases[key] = (claim.get("status") or {}).get("phase", "")
+    phases = {(namespace_of(c), name_of(c)): value_at(c, "status.phase") or "" for c in claims}
 
     for workload in inventory.workloads_of_kind("StatefulSet"):
         if workload.derived:
@@ -80,12 +77,11 @@ def health(inventory: Inventory, claims: Iterable[Mapping[str, Any]]) -> Iterato
 
 def _pod_problems(inventory: Inventory, workload: Workload) -> Iterator[tuple[str, str]]:
     """Yields a cause code and a message for missing ready pods, and for each container that restarts often."""
-    pods = inventory.pods_of(workload)
-    ready = sum(is_ready(pod) for pod in pods)
+    ready = inventory.ready_count(workload)
     if ready < workload.replicas:
         yield "pods-not-ready", f"{ready} of {workload.replicas} pods are ready"
 
-    for pod in pods:
+    for pod in inventory.pods_of(workload):
         for container in long_running_statuses(pod):
             restarts = int(container.get("restartCount") or 0)
             if restarts > RESTARTS:

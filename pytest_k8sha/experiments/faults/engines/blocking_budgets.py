@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.kubernetes.conditions import condition, is_ready
-from pytest_k8sha.core.kubernetes.disruption_budgets import desired_healthy
+from pytest_k8sha.core.kubernetes.disruption_budgets import budget_selects, desired_healthy
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.owners import controller
 from pytest_k8sha.core.kubernetes.pod_status import (
@@ -22,7 +22,7 @@ from pytest_k8sha.experiments.faults import preflight
 from pytest_k8sha.experiments.faults.effects.meters import name_of
 from pytest_k8sha.models.workloads import operators
 from pytest_k8sha.models.workloads.budget_arithmetic import bound
-from pytest_k8sha.models.workloads.model import age, budget_selects
+from pytest_k8sha.models.workloads.model import age
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster

@@ -8,8 +8,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from pytest_k8sha.checks.availability.workloads.disruptions import budgets
+from pytest_k8sha.checks.availability.workloads.disruptions import budgets, updates
 from pytest_k8sha.core.errors import NotEvaluated
+from pytest_k8sha.core.kubernetes import disruption_budgets, quantity
 from pytest_k8sha.core.model import Verdict
 from tests import detection
 from tests.unit.workload_sample import (
@@ -41,13 +42,13 @@ from tests.unit.workload_sample import (
 )
 def test_what_must_stay(spec: dict[str, object], expected: int, stay: int) -> None:
     """As getExpectedPodCount of the disruption controller: both percentages round up; without a bound none may go."""
-    assert budgets.desired_healthy(budget(**spec), expected) == stay
+    assert disruption_budgets.desired_healthy(budget(**spec), expected) == stay
 
 
 @given(st.integers(0, 200), st.integers(0, 1000))
 def test_rounding_up_and_down_are_one_apart_at_most(percent: int, total: int) -> None:
     """A percentage rounded up is the one rounded down, or one more."""
-    up, down = (budgets.scaled(f"{percent}%", total, up=up) for up in (True, False))
+    up, down = (quantity.scaled(f"{percent}%", total, up=up) for up in (True, False))
     assert 0 <= up - down <= 1
     assert down * 100 <= percent * total <= up * 100
 
@@ -55,7 +56,7 @@ def test_rounding_up_and_down_are_one_apart_at_most(percent: int, total: int) ->
 @pytest.mark.parametrize("value", ["", "ten", "10", "-5%", "%"])
 def test_a_damaged_percentage_counts_as_nothing(value: str) -> None:
     """The API server refuses such texts; here they must not raise."""
-    assert budgets.scaled(value, 10, up=True) == 0
+    assert quantity.scaled(value, 10, up=True) == 0
 
 
 def test_each_workload_has_one_budget() -> None:
@@ -173,7 +174,7 @@ def test_a_budget_of_foreign_pods_is_judged_by_its_count(
 def test_an_update_stays_within_the_budget(strategy: dict[str, object], verdict: Verdict) -> None:
     """maxUnavailable rounds down, as the Deployment controller does, and is held against the budget."""
     found = inventory(workload(strategy=strategy), budgets=[budget(maxUnavailable=1)])
-    assert [one.verdict for one in budgets.rollout(found)] == [verdict]
+    assert [one.verdict for one in updates.rollout(found)] == [verdict]
 
 
 def test_stateful_updates() -> None:
@@ -184,7 +185,7 @@ def test_stateful_updates() -> None:
         workload("c", kind="StatefulSet", updateStrategy={"type": "OnDelete"}),
         services=[service("b", "b")],
     )
-    assert [one.verdict for one in budgets.rollout(found)] == [
+    assert [one.verdict for one in updates.rollout(found)] == [
         Verdict.PASSED,
         Verdict.FAILED,
         Verdict.NOT_EVALUATED,
@@ -196,7 +197,7 @@ def test_an_update_without_surge_takes_the_only_replica() -> None:
     strategy = {"rollingUpdate": {"maxSurge": 0, "maxUnavailable": "25%"}}
     assert [
         result.verdict
-        for result in budgets.rollout(
+        for result in updates.rollout(
             inventory(workload(replicas=1, strategy=strategy), services=[service()])
         )
     ] == [Verdict.FAILED]
@@ -215,7 +216,7 @@ def test_a_shared_budget_counts_the_other_workloads_during_an_update(
 ) -> None:
     """An update takes one of eight pods away, whichever of the two workloads it is."""
     both = [workload(name, replicas=4, labels={"app": "web"}) for name in ("stable", "canary")]
-    results = budgets.rollout(inventory(*both, budgets=[budget(minAvailable=least)]))
+    results = updates.rollout(inventory(*both, budgets=[budget(minAvailable=least)]))
     assert [result.verdict for result in results] == [verdict, verdict]
 
 
@@ -231,7 +232,7 @@ def test_an_update_on_full_nodes_does_not_pass(slots: int, unavailable: int, ver
     cluster = inventory(
         web, nodes=small, pods=running, objects=lambda _, kind: running if kind == "Pod" else []
     )
-    assert [result.verdict for result in budgets.rollout(cluster)] == [verdict]
+    assert [result.verdict for result in updates.rollout(cluster)] == [verdict]
 
 
 def test_a_budget_that_waits_for_a_job_is_inconclusive() -> None:
@@ -247,7 +248,7 @@ def test_a_single_writer_is_not_advised_to_run_twice() -> None:
     """The remedy for a database on one claim is replication."""
     volumes = [{"name": "data", "persistentVolumeClaim": {"claimName": "mysql"}}]
     pod = {"containers": [{"name": "db", "ports": [{"containerPort": 3306}]}], "volumes": volumes}
-    (result,) = budgets.rollout(
+    (result,) = updates.rollout(
         inventory(
             workload(replicas=1, pod=pod, strategy={"type": "Recreate"}), services=[service()]
         )

@@ -11,9 +11,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from pytest_k8sha.checks.availability.workloads import references
-from pytest_k8sha.checks.availability.workloads.disruptions import budgets
+from pytest_k8sha.checks.availability.workloads.disruptions import updates
 from pytest_k8sha.checks.availability.workloads.pod_placement import spread
-from pytest_k8sha.checks.availability.workloads.pod_specs import containers
+from pytest_k8sha.checks.availability.workloads.pod_specs import (
+    container_probes,
+    container_shutdown,
+    containers,
+)
 from pytest_k8sha.core.kubernetes.image_names import split_image
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
@@ -37,7 +41,7 @@ def test_probes_are_asked_of_the_container_behind_the_service() -> None:
     found = workload(pod=pod({"ports": [PORT]}, {"ports": [{"containerPort": 15001}], **ALL}))
     for target in ("http", 8080):
         seen = list(
-            containers.probes(
+            container_probes.probes(
                 inventory(found, services=[service(ports=[{"port": 80, "targetPort": target}])])
             )
         )
@@ -51,7 +55,7 @@ def test_probes_are_asked_of_the_container_behind_the_service() -> None:
 def test_each_kind_of_probe_is_asked_for(absent: str) -> None:
     """Any one of the three that is missing is named, with its field; the startup probe where a slow start is killed."""
     probes = {name: {**probe, "periodSeconds": 5} for name, probe in ALL.items() if name != absent}
-    (seen,) = containers.probes(inventory(workload(pod=pod({"ports": [PORT], **probes}))))
+    (seen,) = container_probes.probes(inventory(workload(pod=pod({"ports": [PORT], **probes}))))
     assert f"no {absent}" == seen.seen
     assert f"spec.template.spec.containers[name=c0].{absent}" in seen.remedy
 
@@ -73,27 +77,27 @@ def test_a_patient_liveness_probe_needs_no_startup_probe(
     """A container that starts within initialDelaySeconds + failureThreshold * periodSeconds needs none
     (https://kubernetes.io/docs/concepts/configuration/liveness-readiness-startup-probes/)."""
     probes = {**ALL, "livenessProbe": {**ALL["livenessProbe"], **live}, "startupProbe": None}
-    (seen,) = containers.probes(inventory(workload(pod=pod({"ports": [PORT], **probes}))))
+    (seen,) = container_probes.probes(inventory(workload(pod=pod({"ports": [PORT], **probes}))))
     assert seen.verdict is verdict
 
 
 def test_without_a_named_port_the_named_container_counts() -> None:
     """Pods that declare no port are judged by their default container, else by the first."""
     both = pod({}, ALL)
-    assert bad(containers.probes(inventory(workload(pod=both), services=[service()])))
+    assert bad(container_probes.probes(inventory(workload(pod=both), services=[service()])))
     named = workload(pod=both)
     named.obj["spec"]["template"]["metadata"]["annotations"] = {
         "kubectl.kubernetes.io/default-container": "c1"
     }
-    assert not bad(containers.probes(inventory(named, services=[service()])))
+    assert not bad(container_probes.probes(inventory(named, services=[service()])))
 
 
 def test_a_worker_that_must_not_run_twice_is_right_alone() -> None:
     """It gets no requests, and an update stops it before it starts the next one. With a host port it would serve."""
     rules = (
-        containers.probes,
+        container_probes.probes,
         partial(references.replicas, least=2),
-        budgets.rollout,
+        updates.rollout,
         spread.losses,
     )
 
@@ -125,7 +129,8 @@ def test_liveness_and_readiness_differ(change: dict[str, Any], verdict: Verdict)
     live = {**ALL["readinessProbe"], **change}
     probes = {"ports": [PORT], "readinessProbe": ALL["readinessProbe"], "livenessProbe": live}
     assert [
-        one.verdict for one in containers.distinct_probes(inventory(workload(pod=pod(probes))))
+        one.verdict
+        for one in container_probes.distinct_probes(inventory(workload(pod=pod(probes))))
     ] == [verdict]
 
 
@@ -135,13 +140,13 @@ def test_equal_tcp_probes_restart_nothing_for_a_slow_dependency() -> None:
     probes = {"ports": [PORT], "readinessProbe": probe, "livenessProbe": probe}
     assert [
         result.verdict
-        for result in containers.distinct_probes(inventory(workload(pod=pod(probes))))
+        for result in container_probes.distinct_probes(inventory(workload(pod=pod(probes))))
     ] == [Verdict.PASSED]
 
 
 def test_containers_without_both_probes_are_not_compared() -> None:
     """The check is not evaluated for them, and not inconclusive; another check asks for the probes."""
-    (result,) = containers.distinct_probes(
+    (result,) = container_probes.distinct_probes(
         inventory(workload(pod=pod({"livenessProbe": ALL["livenessProbe"]})))
     )
     assert result.verdict is Verdict.NOT_EVALUATED
@@ -162,7 +167,7 @@ def test_containers_without_both_probes_are_not_compared() -> None:
 )
 def test_how_long_a_hook_lasts(hook: dict[str, Any], seconds: float | None) -> None:
     """The native sleep, and the sleep of a shell; another command's time is not known."""
-    assert containers.pre_stop_seconds(hook) == seconds
+    assert container_shutdown.pre_stop_seconds(hook) == seconds
 
 
 @pytest.mark.parametrize(
@@ -187,7 +192,7 @@ def test_a_hook_that_is_not_seen_to_wait_is_no_pass(
 ) -> None:
     """No time at all is a breach; of a command whose time is unknown it is open."""
     made, judge = pod({"ports": [PORT], "lifecycle": {"preStop": hook}}), Judge()
-    judge.add(containers.shutdown(inventory(workload(pod=made), services=[service()])))
+    judge.add(container_shutdown.shutdown(inventory(workload(pod=made), services=[service()])))
     assert judge.conclude()[0] is verdict
     assert says in judge.findings[0].seen
 
@@ -209,15 +214,15 @@ def test_grace_is_longer_than_the_hook(grace: int | None, verdict: Verdict) -> N
         made["terminationGracePeriodSeconds"] = grace
     assert [
         one.verdict
-        for one in containers.shutdown(inventory(workload(pod=made), services=[service()]))
+        for one in container_shutdown.shutdown(inventory(workload(pod=made), services=[service()]))
     ] == [verdict]
 
 
 def test_only_a_container_that_serves_must_wait() -> None:
     """Without a Service there is no request to wait for."""
-    assert [one.verdict for one in containers.shutdown(inventory(workload(pod=pod({}))))] == [
-        Verdict.NOT_EVALUATED
-    ]
+    assert [
+        one.verdict for one in container_shutdown.shutdown(inventory(workload(pod=pod({}))))
+    ] == [Verdict.NOT_EVALUATED]
 
 
 def test_ports_for_metrics_alone_are_no_service() -> None:
@@ -234,9 +239,9 @@ def test_ports_for_metrics_alone_are_no_service() -> None:
     metrics = service(ports=[{"port": 9402, "targetPort": "http-metrics"}])
     observed = inventory(worker, services=[metrics])
     rules = (
-        containers.probes,
-        containers.shutdown,
-        containers.distinct_probes,
+        container_probes.probes,
+        container_shutdown.shutdown,
+        container_probes.distinct_probes,
         partial(references.replicas, least=2),
     )
     assert [result.verdict for rule in rules for result in rule(observed)] == [

@@ -10,10 +10,17 @@ from typing import Any
 
 import pytest
 
+from pytest_k8sha.checks.availability.networking import selector_targets
 from pytest_k8sha.checks.availability.workloads import conflicts, references
-from pytest_k8sha.checks.availability.workloads.disruptions import budgets
-from pytest_k8sha.checks.availability.workloads.pod_placement import spread
-from pytest_k8sha.checks.availability.workloads.pod_specs import containers, images
+from pytest_k8sha.checks.availability.workloads.disruptions import budgets, updates
+from pytest_k8sha.checks.availability.workloads.pod_placement import replacements, spread
+from pytest_k8sha.checks.availability.workloads.pod_specs import (
+    container_probes,
+    container_shutdown,
+    containers,
+    images,
+)
+from pytest_k8sha.checks.availability.workloads.scaling import autoscalers
 from pytest_k8sha.models.workloads import starting
 from pytest_k8sha.models.workloads.model import Inventory, Workload
 
@@ -21,19 +28,19 @@ RULES: dict[str, Callable[[Inventory], Iterable[Any]]] = {
     "new workloads": starting.unsettled,
     "budgets cover": budgets.coverage,
     "budgets can be kept": budgets.satisfiable,
-    "rollouts": budgets.rollout,
+    "rollouts": updates.rollout,
     "images": images.waiting,
-    "probes": containers.probes,
-    "shutdown": containers.shutdown,
+    "probes": container_probes.probes,
+    "shutdown": container_shutdown.shutdown,
     "resources": containers.resources,
     "constraints": spread.spread_constraints,
-    "replaceable": spread.replaceable,
+    "replaceable": replacements.replaceable,
     "placement": spread.placement,
     "losses": spread.losses,
     "replicas": partial(references.replicas, least=2),
-    "selectors": references.selectors,
+    "selectors": selector_targets.selectors,
     "governing Services": references.stateful_services,
-    "autoscalers": partial(references.autoscalers, real=False),
+    "autoscalers": partial(autoscalers.autoscalers, real=False),
     "shared selectors": conflicts.shared_selectors,
 }
 

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from ci.generators import systems
-from pytest_k8sha.checks.availability.workloads.pod_placement import spread
+from pytest_k8sha.checks.availability.workloads.pod_placement import replacements, spread
 from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.objects import Object
@@ -163,7 +163,7 @@ def test_a_topology_key_that_no_node_has(
     subject = inventory(
         workload(pod={"topologySpreadConstraints": [constraint(key)]}), nodes=cluster_nodes
     )
-    assert codes(spread.replaceable(subject)) == [f"unknown-topology-key:{key}"] * fails
+    assert codes(replacements.replaceable(subject)) == [f"unknown-topology-key:{key}"] * fails
 
 
 def test_a_selector_that_counts_another_workload() -> None:
@@ -219,7 +219,9 @@ def test_ignored_node_affinity_counts_excluded_zones() -> None:
         "affinity": two_zones,
         "topologySpreadConstraints": [constraint(ZONE, nodeAffinityPolicy="Ignore")],
     }
-    assert codes(spread.replaceable(inventory(workload(pod=pod)))) == ["node-affinity-ignored:zone"]
+    assert codes(replacements.replaceable(inventory(workload(pod=pod)))) == [
+        "node-affinity-ignored:zone"
+    ]
 
 
 def test_a_single_worker_is_left_to_the_replica_check() -> None:
@@ -303,7 +305,7 @@ def database(
 @pytest.mark.parametrize(("key", "labeled"), [(ZONE, False), (ZONE, True), (HOSTNAME, False)])
 def test_replicated_volumes_are_named_and_do_not_fail(key: str, labeled: bool) -> None:
     """Zonal volumes allow another node and local volumes do not; neither allows another zone."""
-    results = list(spread.replaceable(database([0, 1, 2], key, labeled=labeled)))
+    results = list(replacements.replaceable(database([0, 1, 2], key, labeled=labeled)))
     assert [result.verdict for result in results] == [
         Verdict.PASSED if key == ZONE else Verdict.NOT_EVALUATED,
         Verdict.NOT_EVALUATED,
@@ -313,13 +315,13 @@ def test_replicated_volumes_are_named_and_do_not_fail(key: str, labeled: bool) -
 
 def test_anti_affinity_over_zones_is_fair_to_zonal_volumes() -> None:
     """A fourth zone would not help a pod that cannot leave its own."""
-    assert codes(spread.replaceable(database([0, 1, 2], pod={"affinity": anti(ZONE)}))) == []
+    assert codes(replacements.replaceable(database([0, 1, 2], pod={"affinity": anti(ZONE)}))) == []
 
 
 def test_all_volumes_in_one_zone() -> None:
     """That fails, and each remedy moves a volume before it asks for a constraint, which would leave pods Pending."""
     subject = database([0, 3], pod={})
-    assert codes(spread.replaceable(subject)) == ["volumes-in-one-domain:zone"]
+    assert codes(replacements.replaceable(subject)) == ["volumes-in-one-domain:zone"]
     for rule in (spread.spread_constraints, spread.placement, spread.losses):
         remedy = bad(rule(subject))[-1].remedy
         assert remedy.index("disk-0") < remedy.index("topologyKey")
@@ -395,20 +397,20 @@ def test_a_spread_over_nodes_is_required_only_if_the_zone_of_the_volume_has_a_sp
 
 def test_volumes_that_violate_the_constraint() -> None:
     """Two volumes in one zone and none in the third: a recreated pod may not return to its volume."""
-    assert codes(spread.replaceable(database([0, 3, 1]))) == ["volumes-exceed-max-skew:zone"]
+    assert codes(replacements.replaceable(database([0, 3, 1]))) == ["volumes-exceed-max-skew:zone"]
 
 
 def test_a_volume_that_no_node_can_mount() -> None:
     """Its zone has lost its nodes."""
     subject = database([0, 1, 2])
     subject.nodes = [node for node in subject.nodes if node["metadata"]["labels"][ZONE] != "zone-2"]
-    assert codes(spread.replaceable(subject)) == ["volume-node-affinity-conflict:node"]
+    assert codes(replacements.replaceable(subject)) == ["volume-node-affinity-conflict:node"]
 
 
 def test_forbidden_volumes_are_no_pass() -> None:
     """Without the volumes it is unknown where a replacement can run."""
     assert (
-        outcome(spread.replaceable(database([0, 1, 2], forbidden="PersistentVolume")))
+        outcome(replacements.replaceable(database([0, 1, 2], forbidden="PersistentVolume")))
         == "inconclusive"
     )
 
@@ -485,7 +487,9 @@ ARM = {"nodeSelector": {"kubernetes.io/arch": "arm64"}}
 )
 def test_karpenter_adds_the_missing_node(pool: Object, pod: Object, expected: str) -> None:
     """Three replicas on three nodes have room for a fourth pod only if a NodePool would create a node for it."""
-    assert outcome(spread.replaceable(having(inventory(one_per_node(**pod)), pool))) == expected
+    assert (
+        outcome(replacements.replaceable(having(inventory(one_per_node(**pod)), pool))) == expected
+    )
 
 
 @pytest.mark.parametrize(
@@ -495,7 +499,11 @@ def test_karpenter_adds_only_the_zones_of_its_pool(zones: tuple[str, ...], expec
     """More nodes are not more zones."""
     pool = node_pool(requirements=[requirement(ZONE, *zones)] if zones else [])
     assert (
-        outcome(spread.replaceable(having(inventory(workload(pod={"affinity": anti(ZONE)})), pool)))
+        outcome(
+            replacements.replaceable(
+                having(inventory(workload(pod={"affinity": anti(ZONE)})), pool)
+            )
+        )
         == expected
     )
 
@@ -549,17 +557,19 @@ def test_cluster_autoscaler_adds_the_missing_node(
     status = thing("ConfigMap", cluster_autoscaler.STATUS) | {
         "data": {"status": "".join(group.format(*s) for s in sizes)}
     }
-    assert outcome(spread.replaceable(having(inventory(one_per_node()), status))) == expected
+    assert outcome(replacements.replaceable(having(inventory(one_per_node()), status))) == expected
 
 
 def test_forbidden_node_pools_are_neither_pass_nor_failure() -> None:
     """Only a workload that needs another node is affected."""
     assert (
-        outcome(spread.replaceable(having(inventory(one_per_node()), forbidden="NodePool")))
+        outcome(replacements.replaceable(having(inventory(one_per_node()), forbidden="NodePool")))
         == "inconclusive"
     )
     assert (
-        outcome(spread.replaceable(having(inventory(workload(pod=BOTH)), forbidden="NodePool")))
+        outcome(
+            replacements.replaceable(having(inventory(workload(pod=BOTH)), forbidden="NodePool"))
+        )
         == "passed"
     )
 

@@ -7,7 +7,9 @@ from typing import Any
 
 import pytest
 
+from pytest_k8sha.checks.availability.networking import selector_targets
 from pytest_k8sha.checks.availability.workloads import references
+from pytest_k8sha.checks.availability.workloads.scaling import autoscalers
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.model import Verdict
@@ -78,7 +80,7 @@ def test_a_service_selects_no_workload_without_its_port(
         workload("dashboard", replicas=replicas, labels={"app": "web"}, pod=pod),
         services=[service(**{"ports": [{"port": 80, "targetPort": 8080}], **spec})],
     )
-    assert verdicts(references.selectors(found)) == {"Service shop/web": verdict}
+    assert verdicts(selector_targets.selectors(found)) == {"Service shop/web": verdict}
 
 
 def test_a_service_finds_pods_and_ports() -> None:
@@ -93,7 +95,7 @@ def test_a_service_finds_pods_and_ports() -> None:
             thing("Service", "manual"),
         ],
     )
-    seen = list(references.selectors(found))
+    seen = list(selector_targets.selectors(found))
     assert verdicts(seen) == {
         "Service shop/web": Verdict.PASSED,
         "Service shop/slip": Verdict.FAILED,
@@ -109,14 +111,19 @@ def test_a_service_may_select_pods_of_something_else() -> None:
     """Pods that no workload here makes, such as an operator's, count as found, and their ports are compared too."""
     pod = {"metadata": {"name": "p", "namespace": "shop", "labels": {"app": "db"}}, "spec": POD}
     slip = service("slip", "db", ports=[{"port": 80, "targetPort": "htpt"}])
-    seen = bad(references.selectors(inventory(services=[service("db", "db"), slip], pods=[pod])))
+    seen = bad(
+        selector_targets.selectors(inventory(services=[service("db", "db"), slip], pods=[pod]))
+    )
     assert [one.subject for one in seen] == ["Service shop/slip"]
 
 
 def test_a_budget_finds_pods() -> None:
     """A budget that selects nothing is told apart from one that does."""
     found = inventory(workload(), budgets=[budget(), budget("slip", "wbe")])
-    assert list(verdicts(references.selectors(found)).values()) == [Verdict.PASSED, Verdict.FAILED]
+    assert list(verdicts(selector_targets.selectors(found)).values()) == [
+        Verdict.PASSED,
+        Verdict.FAILED,
+    ]
 
 
 @pytest.mark.parametrize(
@@ -200,7 +207,7 @@ def test_what_an_autoscaler_needs(
     given: dict[str, Any], pod: dict[str, Any], code: str, value: str
 ) -> None:
     """A minimum of two, room to grow, a target, and a request for what it measures; a foreign kind is not judged."""
-    (seen,) = references.autoscalers(
+    (seen,) = autoscalers.autoscalers(
         inventory(workload(pod=pod), autoscalers=[scaler(**given)], services=[service()]), real=True
     )
     assert seen.verdict is (Verdict.FAILED if code else Verdict.PASSED)
@@ -232,7 +239,7 @@ def test_an_autoscaler_that_cannot_measure(
         **scaler(),
         "status": {"conditions": [{**condition, "message": "no metrics returned"}]},
     }
-    (seen,) = references.autoscalers(
+    (seen,) = autoscalers.autoscalers(
         inventory(workload(pod=REQUESTS), autoscalers=[blind]), real=real
     )
     assert seen.verdict is verdict
@@ -253,7 +260,7 @@ def test_an_autoscaler_whose_foreign_target_is_not_there(real: bool) -> None:
         **scaler(scaleTargetRef={"kind": "Rollout", "name": "x"}),
         "status": {"conditions": [{**condition, "message": 'rollouts.argoproj.io "x" not found'}]},
     }
-    (seen,) = references.autoscalers(
+    (seen,) = autoscalers.autoscalers(
         inventory(workload(pod=REQUESTS), autoscalers=[lost]), real=real
     )
     assert (seen.verdict, seen.code) == (Verdict.FAILED, "autoscaler:not-able-to-scale")

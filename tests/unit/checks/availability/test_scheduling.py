@@ -51,16 +51,16 @@ def test_constraints_over_nodes_and_zones_can_exclude_each_other(
     replicas: int, expected: str
 ) -> None:
     """The last node of a zone must take all its pods. With six replicas, only a second drain leaves one Pending."""
-    assert outcome(spread.replaceable(running(BOTH, replicas))) == expected
+    assert outcome(replacements.replaceable(running(BOTH, replicas))) == expected
 
 
 def test_the_remedy_for_a_conflict_keeps_the_constraint_over_zones() -> None:
-    [failure] = bad(spread.replaceable(running(BOTH, 18)))
+    [failure] = bad(replacements.replaceable(running(BOTH, 18)))
     assert failure.code == "constraints-conflict:node"
     assert f"{failure.location.field}.whenUnsatisfiable: ScheduleAnyway" in failure.remedy
     relaxed = [constraint(HOSTNAME, whenUnsatisfiable="ScheduleAnyway"), constraint(ZONE)]
     assert failure.location.field.endswith("[0]")
-    for rule in (spread.replaceable, spread.spread_constraints):
+    for rule in (replacements.replaceable, spread.spread_constraints):
         assert outcome(rule(running({"topologySpreadConstraints": relaxed}, 18))) == "passed"
 
 
@@ -120,7 +120,7 @@ def test_an_update_that_stops_a_pod_first_is_no_pass_under_a_full_quota(
 
 
 def test_an_autoscaler_can_resolve_a_conflict() -> None:
-    assert outcome(spread.replaceable(having(running(BOTH, 18), node_pool()))) == "passed"
+    assert outcome(replacements.replaceable(having(running(BOTH, 18), node_pool()))) == "passed"
 
 
 @pytest.mark.parametrize(
@@ -135,7 +135,7 @@ def test_an_autoscaler_can_resolve_a_conflict() -> None:
 )
 def test_one_pod_for_each_node(pod: Object, replicas: int, size: int, expected: list[str]) -> None:
     """A zone takes several nodes with it, and a host port works like anti-affinity."""
-    assert codes(spread.replaceable(running(pod, replicas, size))) == expected
+    assert codes(replacements.replaceable(running(pod, replicas, size))) == expected
 
 
 def test_anti_affinity_and_a_constraint_exclude_each_other() -> None:
@@ -148,13 +148,13 @@ def test_anti_affinity_and_a_constraint_exclude_each_other() -> None:
         for node in subject.nodes
         if node["metadata"]["name"] not in {"node-5", "node-8", "node-11"}
     ]
-    assert "constraints-conflict:zone" in codes(spread.replaceable(subject))
+    assert "constraints-conflict:zone" in codes(replacements.replaceable(subject))
 
 
 def test_a_zonal_volume_and_a_constraint_over_nodes_exclude_each_other() -> None:
     """The other node of the zone has a replica, while nodes of other zones have none."""
     subject = database([0, 3, 1], pod={"topologySpreadConstraints": [constraint(HOSTNAME)]})
-    assert codes(spread.replaceable(subject)) == ["volumes-exceed-max-skew:node"]
+    assert codes(replacements.replaceable(subject)) == ["volumes-exceed-max-skew:node"]
 
 
 @pytest.mark.parametrize(
@@ -168,7 +168,7 @@ def test_a_zonal_volume_and_a_constraint_over_nodes_exclude_each_other() -> None
 def test_a_replica_that_cannot_leave_is_named(pod: Object, skipped: str) -> None:
     subject = web(pod, replicas=2)
     results = list(
-        spread.replaceable(
+        replacements.replaceable(
             inventory(subject, nodes=nodes(6), pods=pods(subject, "node-0", "node-0"))
         )
     )
@@ -188,15 +188,16 @@ def test_a_replica_that_cannot_leave_is_named(pod: Object, skipped: str) -> None
     ],
 )
 def test_a_rule_that_other_pods_decide_is_inconclusive(pod: Object, other: Object) -> None:
-    assert outcome(spread.replaceable(running(pod, 2, 9))) == "passed"
+    assert outcome(replacements.replaceable(running(pod, 2, 9))) == "passed"
     assert (
-        outcome(spread.replaceable(running(pod, 2, 9, workload("x", pod=other)))) == "inconclusive"
+        outcome(replacements.replaceable(running(pod, 2, 9, workload("x", pod=other))))
+        == "inconclusive"
     )
 
 
 def test_too_many_placements_are_no_pass(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(search, "MAX_WORK", 1)
-    assert outcome(spread.replaceable(running(BOTH, 3))) == "inconclusive"
+    assert outcome(replacements.replaceable(running(BOTH, 3))) == "inconclusive"
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,11 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.checks.availability.workloads.pod_placement import spread, spread_remedies
+from pytest_k8sha.checks.availability.workloads.pod_placement import (
+    replacements,
+    spread,
+    spread_remedies,
+)
 from pytest_k8sha.core.kubernetes.well_known_labels import CONTROL_PLANE, HOSTNAME, ZONE
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
@@ -190,7 +194,7 @@ def test_the_spread_of_a_single_replica_is_not_evaluated():
 
 
 def replacement_verdict(subject, **cluster):
-    [finding] = spread.replaceable(inventory(subject, **cluster))
+    [finding] = replacements.replaceable(inventory(subject, **cluster))
     return finding.verdict
 
 
@@ -354,7 +358,7 @@ def test_a_later_toleration_does_not_keep_a_replica_on_a_lost_node():
     forever = {"operator": "Exists", "effect": "NoExecute"}
     subject = workload(pod={"tolerations": [forever | {"tolerationSeconds": 30}, forever]})
 
-    results = spread.replaceable(inventory(subject))
+    results = replacements.replaceable(inventory(subject))
 
     assert [result.verdict for result in results] == [Verdict.PASSED]
 

@@ -11,11 +11,16 @@ import yaml
 from hypothesis import given
 from hypothesis import strategies as st
 
+from pytest_k8sha.checks.availability.networking import selector_targets
 from pytest_k8sha.checks.availability.workloads import conflicts, references
-from pytest_k8sha.checks.availability.workloads.disruptions import budgets
-from pytest_k8sha.checks.availability.workloads.pod_placement import spread
-from pytest_k8sha.checks.availability.workloads.pod_specs import containers
-from pytest_k8sha.checks.availability.workloads.scaling import scale_down
+from pytest_k8sha.checks.availability.workloads.disruptions import budgets, updates
+from pytest_k8sha.checks.availability.workloads.pod_placement import replacements, spread
+from pytest_k8sha.checks.availability.workloads.pod_specs import (
+    container_probes,
+    container_shutdown,
+    containers,
+)
+from pytest_k8sha.checks.availability.workloads.scaling import autoscalers, scale_down
 from pytest_k8sha.core.kubernetes.label_index import LabelIndex, SelectorIndex
 from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.kubernetes.selectors import selects
@@ -127,7 +132,7 @@ def test_any_kind_with_a_template_is_checked_by_it(kind: str) -> None:
     assert [result.remedy for result in bad(references.replicas(read, 3))] == [
         "set spec.replicas: 3"
     ]
-    assert verdicts(budgets.rollout(read)) == {f"{kind} shop/web": Verdict.NOT_EVALUATED}
+    assert verdicts(updates.rollout(read)) == {f"{kind} shop/web": Verdict.NOT_EVALUATED}
 
 
 def test_one_deployment_for_each_replica_is_one_workload() -> None:
@@ -203,7 +208,8 @@ def test_a_selector_for_a_later_label(kind: str, label: Object, verdict: Verdict
     if kind != "Service":
         lists = {"budgets": [thing(kind, selector={"matchLabels": selector})]}
     assert [
-        result.verdict for result in references.selectors(inventory(web, pods=running, **lists))
+        result.verdict
+        for result in selector_targets.selectors(inventory(web, pods=running, **lists))
     ] == [verdict]
 
 
@@ -222,7 +228,7 @@ def test_a_gateway_is_checked_as_its_pods_have_it() -> None:
         "resources": RESOURCES,
         "readinessProbe": {"tcpSocket": {"port": 1}},
     }
-    for rule in (containers.images, containers.resources, containers.probes):
+    for rule in (containers.images, containers.resources, container_probes.probes):
         assert [
             r.verdict for r in rule(with_running([proxy], [completed], services=[service()]))
         ] == [Verdict.PASSED]
@@ -245,11 +251,11 @@ def test_an_injected_sidecar_is_checked() -> None:
     for rule in (
         containers.images,
         containers.resources,
-        partial(references.autoscalers, real=False),
+        partial(autoscalers.autoscalers, real=False),
     ):
         [result] = bad(rule(read))
         assert "injects" in result.remedy
-    assert not bad(references.selectors(read))
+    assert not bad(selector_targets.selectors(read))
 
 
 def test_a_service_port_on_a_native_sidecar() -> None:
@@ -262,8 +268,8 @@ def test_a_service_port_on_a_native_sidecar() -> None:
     read = inventory(
         workload(pod={"containers": [MAIN], "initContainers": [sidecar]}), services=[service()]
     )
-    assert [result.subject.split()[-1] for result in containers.probes(read)] == ["proxy"]
-    assert [result.subject.split()[-1] for result in containers.shutdown(read)] == ["main"]
+    assert [result.subject.split()[-1] for result in container_probes.probes(read)] == ["proxy"]
+    assert [result.subject.split()[-1] for result in container_shutdown.shutdown(read)] == ["main"]
 
 
 @pytest.mark.parametrize("minimum", [0, 1, None])
@@ -281,7 +287,7 @@ def test_keda_is_configured_in_its_scaled_object(minimum: int | None) -> None:
     read = cluster(
         *objects, workloads=(web,), autoscalers=[owned(scaler, source)], services=[service()]
     )
-    results = [*references.replicas(read, 2), *references.autoscalers(read, real=False)]
+    results = [*references.replicas(read, 2), *autoscalers.autoscalers(read, real=False)]
     assert [result.verdict for result in results] == {
         0: [Verdict.NOT_EVALUATED, Verdict.PASSED],
         1: [Verdict.FAILED, Verdict.FAILED],
@@ -318,14 +324,14 @@ def test_a_single_worker_is_no_problem(kind: str, tmp_path: Path) -> None:
         *(
             references.stateful_services,
             budgets.coverage,
-            budgets.rollout,
+            updates.rollout,
             conflicts.shared_selectors,
         ),
-        *(spread.spread_constraints, spread.replaceable, spread.placement, spread.losses),
+        *(spread.spread_constraints, replacements.replaceable, spread.placement, spread.losses),
         *(
-            containers.probes,
-            containers.distinct_probes,
-            containers.shutdown,
+            container_probes.probes,
+            container_probes.distinct_probes,
+            container_shutdown.shutdown,
             containers.resources,
             containers.images,
         ),
@@ -372,7 +378,7 @@ def test_an_update_needs_room_for_one_more_pod(count: int, pod: Object, code: st
     for strategy in ({}, {"rollingUpdate": {"maxUnavailable": "100%"}}, {"type": "Recreate"}):
         web = workload(replicas=count, pod={"containers": [MAIN], **pod}, strategy=strategy)
         running = pods(web, *[f"node-{n}" for n in range(count)])
-        [result] = budgets.rollout(
+        [result] = updates.rollout(
             cluster(*objects, workloads=(web,), pods=running, services=[service()])
         )
         second_pod_on_claim = result.is_failed and "volumes" in pod
@@ -383,7 +389,7 @@ def test_an_update_needs_room_for_one_more_pod(count: int, pod: Object, code: st
 
 def test_without_nodes_the_room_for_an_update_is_unknown() -> None:
     """As in the linter."""
-    [result] = budgets.rollout(
+    [result] = updates.rollout(
         inventory(workload(pod={"containers": [MAIN], **anti_affinity(ZONE)}), nodes=[])
     )
     assert result.is_inconclusive

@@ -8,7 +8,6 @@ from functools import cache, partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.checks.availability.workloads.disruptions import budget_sync
-from pytest_k8sha.checks.availability.workloads.disruptions.updates import rollout
 from pytest_k8sha.checks.availability.workloads.fixes.disruption_budgets import (
     fix_coverage,
     is_namespace_wide,
@@ -22,14 +21,12 @@ from pytest_k8sha.core.finding import Finding, ref_of
 from pytest_k8sha.core.kubernetes.disruption_budgets import desired_healthy, needs_scale
 from pytest_k8sha.core.kubernetes.objects import Object, name_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
-from pytest_k8sha.core.kubernetes.quantity import scaled
 from pytest_k8sha.core.kubernetes.selectors import text
 from pytest_k8sha.models.workloads import operators, remedies, scale_to_zero, unmanaged_pods
 from pytest_k8sha.models.workloads.budget_arithmetic import (
     bound,
     bound_field,
     counts,
-    selected_replicas,
 )
 from pytest_k8sha.models.workloads.controls import REDUNDANCY
 from pytest_k8sha.models.workloads.model import PLACEHOLDER, Inventory, Workload, require, subject
@@ -40,15 +37,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.models.workloads.manifests import Manifests
 
-__all__ = [
-    "bound",
-    "coverage",
-    "desired_healthy",
-    "rollout",
-    "satisfiable",
-    "scaled",
-    "selected_replicas",
-]
 
 _ONE_BUDGET = "exactly one PodDisruptionBudget matches the pods of a workload"
 _LISTED = 5

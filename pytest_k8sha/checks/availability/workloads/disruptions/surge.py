@@ -10,14 +10,13 @@ from pytest_k8sha.core.kubernetes import quantity
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.kubernetes.pod_quotas import usage_of
 from pytest_k8sha.core.kubernetes.quota_scopes import counts_pod
-from pytest_k8sha.core.kubernetes.storage import claim_of
+from pytest_k8sha.core.kubernetes.storage import claim_names
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
 from pytest_k8sha.models.scheduler import volumes
 from pytest_k8sha.models.scheduler.spread_terms import HOST_PORT, self_selecting_keys
-from pytest_k8sha.models.scheduler.topology import PLACES
+from pytest_k8sha.models.scheduler.topology import PLACES, Topology
 
 if TYPE_CHECKING:
-    from pytest_k8sha.models.nodes.node_autoscalers import NodeAutoscalers
     from pytest_k8sha.models.workloads.model import Inventory, Workload
 
 
@@ -35,14 +34,12 @@ class Obstacle:
         return self.code == "volume"
 
 
-def obstacle(
-    inventory: Inventory, autoscalers: NodeAutoscalers, workload: Workload, added: int = 0
-) -> Obstacle | None:
+def obstacle(topology: Topology, workload: Workload, added: int = 0) -> Obstacle | None:
     """Returns the first certain obstacle, or else the first possible one, with ``added`` more replicas."""
     obstacles = [
-        *_claim_obstacles(inventory, workload),
-        *_domain_obstacles(inventory, autoscalers, workload, added),
-        *quotas(inventory, workload, added),
+        *_claim_obstacles(topology.inventory, workload),
+        *_domain_obstacles(topology, workload, added),
+        *quotas(topology.inventory, workload, added),
     ]
     return max(obstacles, key=lambda candidate: candidate.certain, default=None)
 
@@ -55,10 +52,9 @@ def _exclusions(workload: Workload) -> Iterator[tuple[str, str, str]]:
         yield "host-port", f"host port {workload.host_ports[0]}", HOST_PORT.key
 
 
-def _domain_obstacles(
-    inventory: Inventory, autoscalers: NodeAutoscalers, workload: Workload, added: int
-) -> Iterator[Obstacle]:
+def _domain_obstacles(topology: Topology, workload: Workload, added: int) -> Iterator[Obstacle]:
     """Pods that exclude each other need one more node or zone than there are replicas."""
+    inventory = topology.inventory
     needed = max(inventory.wanted(workload), workload.replicas + added) + 1
     for code, cause, key in _exclusions(workload):
         domain = PLACES.get(key, f"{key} domain")
@@ -75,7 +71,7 @@ def _domain_obstacles(
         if missing <= 0:
             continue
 
-        growth = autoscalers.growth(workload.pod, key, room, missing)
+        growth = topology.autoscalers.growth(workload.pod, key, room, missing)
         if growth.domains < missing:
             details = f"; {growth.reason}" if growth.reason else ""
             reason = f"{reason}; {len(room)} can run it{details}"
@@ -85,11 +81,7 @@ def _domain_obstacles(
 def _claim_obstacles(inventory: Inventory, workload: Workload) -> Iterator[Obstacle]:
     """The new pod mounts the claims of the template while the old one still has them."""
     remedy = "replicate its data, with a claim for each pod"
-    for volume in workload.pod.get("volumes") or []:
-        name = claim_of(volume)
-        if not name:
-            continue
-
+    for name in claim_names(workload.pod):
         claim = volumes.find_claim(inventory, workload.namespace, name)
         modes = set(volumes.access_modes(claim))
         if claim is None:

@@ -16,7 +16,6 @@ from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.errors import Inconclusive, RequestError
 from pytest_k8sha.core.finding import Finding, Location
 from pytest_k8sha.core.kubernetes.objects import Object, value_at
-from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.rollouts import (
     DEFAULT_LIMIT,
     is_on_delete,
@@ -146,16 +145,17 @@ def _judge_strategy(
 
     if workload.kind == "StatefulSet":
         result = _judge_stateful_set(workload)
-        if result.is_failed and inventory.indexes.replica_group(workload):
-            reason = "its operator updates it as one of several replicas"
-            return Finding.not_applicable(workload, reason)
-        return result
-
-    if inventory.must_run_alone(workload):
+    elif inventory.must_run_alone(workload):
         return Finding.not_applicable(workload, ALONE)
-    if uses_recreate(workload.spec):
-        return _judge_recreate(inventory, topology, workload)
-    return _judge_rolling_update(inventory, topology, workload, allowed)
+    elif uses_recreate(workload.spec):
+        result = _judge_recreate(topology, workload)
+    else:
+        return _judge_rolling_update(topology, workload, allowed)
+
+    if result.is_failed and inventory.indexes.replica_group(workload):
+        reason = "its operator updates it as one of several replicas"
+        return Finding.not_applicable(workload, reason)
+    return result
 
 
 class _RoomForUpdates:
@@ -189,7 +189,7 @@ class _RoomForUpdates:
 
 def _judge_scheduling_risks(topology: Topology, workload: Workload) -> Finding | None:
     """Returns a finding if constraints or a quota may keep a new pod from running, else None."""
-    pods = [pod for pod in topology.inventory.pods_of(workload) if not is_terminated(pod)]
+    pods = topology.inventory.live_pods(workload)
     constraints = [term for term in required_terms(workload) if term.is_constraint]
     # A constraint that is not limited to one revision also counts the old pods during an update. It
     # can then exclude the nodes that the other constraints allow.
@@ -210,12 +210,8 @@ def _judge_scheduling_risks(topology: Topology, workload: Workload) -> Finding |
     return None
 
 
-def _judge_recreate(inventory: Inventory, topology: Topology, workload: Workload) -> Finding:
-    if inventory.indexes.replica_group(workload):
-        return Finding.not_applicable(
-            workload, "its operator updates it as one of several replicas"
-        )
-
+def _judge_recreate(topology: Topology, workload: Workload) -> Finding:
+    inventory = topology.inventory
     observation = (
         "strategy Recreate: every update stops all replicas before the first new one starts"
     )
@@ -232,15 +228,16 @@ def _judge_recreate(inventory: Inventory, topology: Topology, workload: Workload
         workload,
         observation,
         rule=_RULE,
-        remedy=_recreate_remedy(inventory, topology, workload),
+        remedy=_recreate_remedy(topology, workload),
         field="spec.strategy.type",
         code="recreate-strategy",
         suggestion=is_choice or protects_data,
     )
 
 
-def _recreate_remedy(inventory: Inventory, topology: Topology, workload: Workload) -> str:
+def _recreate_remedy(topology: Topology, workload: Workload) -> str:
     """Recreate is not the default, so each remedy states the condition under which it can be given up."""
+    inventory = topology.inventory
     is_single = inventory.wanted(workload) == 1
     choices = shared_claims.decision(workload, inventory) if is_single else ""
     if choices:
@@ -250,7 +247,7 @@ def _recreate_remedy(inventory: Inventory, topology: Topology, workload: Workloa
     if is_single:
         condition = "if two pods may run at once"
 
-    obstacle = surge.obstacle(inventory, topology.autoscalers, workload)
+    obstacle = surge.obstacle(topology, workload)
     if obstacle and (obstacle.claim or is_single):
         return (
             f"keep Recreate for now, as {obstacle.reason}; {condition}, first {obstacle.remedy}, "
@@ -277,9 +274,10 @@ def _parameters(workload: Workload) -> tuple[str, Object]:
 
 
 def _judge_rolling_update(
-    inventory: Inventory, topology: Topology, workload: Workload, allowed: Callable[[str], int]
+    topology: Topology, workload: Workload, allowed: Callable[[str], int]
 ) -> Finding:
     """Judges whether an update keeps enough replicas, and then whether its surge pod can start."""
+    inventory = topology.inventory
     replicas = inventory.wanted(workload)
     path, parameters = _parameters(workload)
     unavailable = min(replicas, update_limits(parameters, replicas).unavailable)
@@ -308,7 +306,7 @@ def _judge_rolling_update(
     if result.is_passed and unavailable:
         return result  # an old pod stops first, so the update needs no extra pod
 
-    obstacle = surge.obstacle(inventory, topology.autoscalers, workload)
+    obstacle = surge.obstacle(topology, workload)
     if obstacle is None:
         if result.is_passed and not surge.can_list_quotas(inventory):
             reason = "an update needs an extra pod, and listing ResourceQuotas is forbidden"

@@ -15,7 +15,7 @@ from pytest_k8sha.checks.availability.workloads.fixes.planner import (
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.fix import Change, Fix
 from pytest_k8sha.core.kubernetes.disruption_budgets import desired_healthy
-from pytest_k8sha.core.kubernetes.objects import is_being_deleted, value_at
+from pytest_k8sha.core.kubernetes.objects import is_being_deleted, name_of, value_at
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.rollouts import max_unavailable
 from pytest_k8sha.core.kubernetes.selectors import is_empty
@@ -75,9 +75,7 @@ def _unused_budget(inventory: Inventory, workload: Workload) -> Object | None:
     """The budget that has the workload's name and selects nothing, so that its selector is a mistake."""
     indexes = inventory.indexes
     namespace = workload.namespace
-    budget = next(
-        (b for b in indexes.budgets[namespace] if b["metadata"]["name"] == workload.name), None
-    )
+    budget = next((b for b in indexes.budgets[namespace] if name_of(b) == workload.name), None)
     selector = value_at(budget, "spec.selector")
     labels = indexes.pod_labels(namespace), indexes.template_labels(namespace)
     in_use = any(any(index.select(selector)) for index in labels)
@@ -110,16 +108,14 @@ def cover(planner: Planner, workload: Workload) -> Fix | None:
         summary = f"Make {subject(unused)} select the pods of {workload}; {effect}."
         return Fix(summary, (changes.patch(unused, {"spec": spec}, "merge"),))
 
-    if any(
-        budget["metadata"]["name"] == name
-        for budget in inventory.indexes.budgets[workload.namespace]
-    ):
+    if name in map(name_of, inventory.indexes.budgets[workload.namespace]):
         return None
     if not planner.may_create(workload.namespace, "count/poddisruptionbudgets.policy"):
         return None
 
     spec = {"maxUnavailable": allowed, "selector": selector}
-    if planner.minor_version >= 27:  # without it, a pod that crashes blocks the drain of its node
+    # Without it, a pod that crashes blocks the drain of its node.
+    if planner.topology.minor_version >= 27:
         spec["unhealthyPodEvictionPolicy"] = "AlwaysAllow"
 
     metadata = {"name": name, "namespace": workload.namespace}

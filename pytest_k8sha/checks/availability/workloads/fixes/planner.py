@@ -30,11 +30,6 @@ class Planner:
         self.topology = Topology(inventory)
         self._zones: dict[frozenset[str], Counter[str]] = {}
 
-    @cached_property
-    def minor_version(self) -> int:
-        """The minor version of the oldest kubelet, which no API server is older than; 0 if it is unknown."""
-        return self.topology.minor_version
-
     def nodes_by_zone(self, workload: Workload) -> Counter[str]:
         """The ready, schedulable nodes that accept the pods, by zone. ``""`` counts those without a zone."""
         accepting = self.topology.matching(self.topology.specs(workload)[0])

@@ -25,7 +25,7 @@ from pytest_k8sha.core.kubernetes.rollouts import (
 )
 from pytest_k8sha.core.kubernetes.storage import claim_names
 from pytest_k8sha.models.scheduler.spread_terms import terms_of
-from pytest_k8sha.models.scheduler.volumes import access_modes, find_claim
+from pytest_k8sha.models.scheduler.volumes import find_claim, is_shareable
 from pytest_k8sha.models.workloads import singletons
 from pytest_k8sha.models.workloads.budget_arithmetic import counts
 from pytest_k8sha.models.workloads.container_fields import field_path
@@ -63,7 +63,7 @@ def has_room(planner: Planner, workload: Workload, added: int = 0) -> bool:
         {"scopes", "scopeSelector"} & {*(quota.get("spec") or {})} for quota in quotas
     ):
         return False
-    return surge.obstacle(planner.inventory, planner.topology.autoscalers, workload, added) is None
+    return surge.obstacle(planner.topology, workload, added) is None
 
 
 @per_workload
@@ -83,8 +83,7 @@ def can_replace_pods(planner: Planner, workload: Workload) -> bool:
 
     # A new pod may start on another node while the old one still has the volume.
     for name in claim_names(workload.pod):
-        modes = access_modes(find_claim(inventory, workload.namespace, name))
-        if {"ReadWriteMany", "ReadOnlyMany"}.isdisjoint(modes):
+        if not is_shareable(find_claim(inventory, workload.namespace, name)):
             return False
 
     for term in terms_of(workload):
@@ -161,14 +160,17 @@ def container_patch(
     }
 
 
-def container_of(workload: Workload, result: Finding) -> Object | None:
-    """The container of the template that has the field of a result; the default container for a field of the pod."""
-    matching = [
-        c
-        for c in long_running(workload.pod)
-        if result.location.field.startswith(field_path(workload, c))
-    ]
-    return next(iter(matching or workload.default_containers), None)
+def container_to_patch(planner: Planner, result: Finding) -> tuple[Workload, Object] | None:
+    """Returns the workload of a result, and the container that has its field; the default container for a field of the
+    pod. None if a rollout is not safe."""
+    workload = planner.workload(result)
+    if workload is None or not workload.containers or not is_safe(planner, workload):
+        return None
+
+    for container in long_running(workload.pod):
+        if result.location.field.startswith(field_path(workload, container)):
+            return workload, container
+    return workload, workload.default_containers[0]
 
 
 def surge_strategy(workload: Workload) -> Object:

@@ -59,7 +59,7 @@ def plan(planner: Planner, workload: Workload) -> Spread | None:
     Requires a spread over nodes and zones, or else over one of them and prefers the other. None if each of these
     could leave a pod Pending, or move it away from its data.
     """
-    if planner.minor_version < SINCE or not workload.scalable:
+    if planner.topology.minor_version < SINCE or not workload.scalable:
         return None
     if _has_other_restrictions(planner, workload):
         return None

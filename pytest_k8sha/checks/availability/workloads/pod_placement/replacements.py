@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 from functools import cache, partial
 from typing import TYPE_CHECKING
@@ -15,8 +15,7 @@ from pytest_k8sha.checks.availability.workloads.pod_placement.confinement import
 from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes import node_affinity
-from pytest_k8sha.core.kubernetes.pod_status import is_terminated
-from pytest_k8sha.core.kubernetes.taints import tolerates_forever
+from pytest_k8sha.core.kubernetes.taints import UNREACHABLE, tolerates_forever
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.models.scheduler.search import Obstacle, Scheduling
@@ -34,10 +33,6 @@ if TYPE_CHECKING:
 
 RULE = "a required spread constraint leaves room for the replacement of a lost replica"
 ONE_REPLICA = "one replica cannot be spread (see AVL-WRK-001)"
-UNREACHABLE = [
-    {"key": "node.kubernetes.io/unreachable", "effect": effect}
-    for effect in ("NoSchedule", "NoExecute")
-]
 
 MISSPELT_KEY = re.compile(
     r"(?:topology\.|node\.)?(?:kubernetes|k8s)\.io/(?:(?P<host>host(?:-?name)?|node)|zones?)",
@@ -61,13 +56,20 @@ def replaceable(inventory: Inventory) -> Iterator[Finding]:
     Terms that each leave room are then evaluated together.
     """
     topology = Topology(inventory)
+    return for_spreadable(inventory, lambda workload: _Replacement(topology, workload).results())
+
+
+def for_spreadable(
+    inventory: Inventory, judge: Callable[[Workload], list[Finding]]
+) -> Iterator[Finding]:
+    """Yields the results of ``judge`` for each workload with several replicas, and why the others are left out."""
     for workload in inventory.scalable:
         if inventory.wanted(workload) < 2:
             yield Finding.not_applicable(workload, ONE_REPLICA)
         elif inventory.is_placeholder(workload):
             yield Finding.not_applicable(workload, PLACEHOLDER)
         else:
-            yield from _Replacement(topology, workload).results()
+            yield from judge(workload)
 
     yield from left_out(inventory)
 
@@ -339,7 +341,7 @@ class _Replacement:
             yield Finding.inconclusive(workload, reason)
             return
 
-        pods = [pod for pod in self._inventory.pods_of(workload) if not is_terminated(pod)]
+        pods = self._inventory.live_pods(workload)
         by_key: dict[str, list[Obstacle]] = {key: [] for key in PLACES}
         for obstacle in Scheduling(self._topology, workload, pods, workload.replicas).obstacles():
             # `_judge_ties` has already named the pods that a volume keeps from moving.
@@ -449,7 +451,8 @@ def _meant_key(key: str) -> str:
 
 def _tolerates_unreachable_node(spec: Object) -> bool:
     tolerations = spec.get("tolerations") or ()
-    return any(tolerates_forever(tolerations, taint) for taint in UNREACHABLE)
+    taints = [{"key": UNREACHABLE, "effect": effect} for effect in ("NoSchedule", "NoExecute")]
+    return any(tolerates_forever(tolerations, taint) for taint in taints)
 
 
 def _describe(obstacle: Obstacle) -> str:

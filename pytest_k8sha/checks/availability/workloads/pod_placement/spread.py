@@ -12,11 +12,6 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.availability.workloads.disruptions.budgets import (
-    bound,
-    desired_healthy,
-    selected_replicas,
-)
 from pytest_k8sha.checks.availability.workloads.fixes import spreading
 from pytest_k8sha.checks.availability.workloads.fixes.planner import with_fixes
 from pytest_k8sha.checks.availability.workloads.fixes.replicas import fix_domain_loss
@@ -26,8 +21,7 @@ from pytest_k8sha.checks.availability.workloads.pod_placement.confinement import
     exceeds_each_zone,
 )
 from pytest_k8sha.checks.availability.workloads.pod_placement.replacements import (
-    ONE_REPLICA,
-    replaceable,
+    for_spreadable,
 )
 from pytest_k8sha.checks.availability.workloads.pod_placement.spread_remedies import (
     Weakness,
@@ -40,30 +34,22 @@ from pytest_k8sha.checks.availability.workloads.scaling import shared_claims
 from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.conditions import is_ready
-from pytest_k8sha.core.kubernetes.pod_status import is_terminated
+from pytest_k8sha.core.kubernetes.disruption_budgets import desired_healthy
 from pytest_k8sha.core.kubernetes.selectors import text
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.models.diagnosis.symptom import describe_command
 from pytest_k8sha.models.scheduler.spread_terms import CONSTRAINTS, Term, described, terms_of
 from pytest_k8sha.models.scheduler.topology import PLACES, Topology
 from pytest_k8sha.models.workloads import root_causes
+from pytest_k8sha.models.workloads.budget_arithmetic import bound, selected_replicas
 from pytest_k8sha.models.workloads.controls import REDUNDANCY
-from pytest_k8sha.models.workloads.model import PLACEHOLDER, Inventory, Workload
 from pytest_k8sha.models.workloads.remedies import for_any_kind, workload_of
 from pytest_k8sha.models.workloads.unmanaged_pods import left_out
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.verdicts.judge import Judge
+    from pytest_k8sha.models.workloads.model import Inventory, Workload
 
-__all__ = [
-    "PLACES",
-    "UNKNOWN",
-    "losses",
-    "placed",
-    "placement",
-    "replaceable",
-    "spread_constraints",
-]
 
 UNKNOWN = "?"
 """The domain of pods whose node is unknown or lacks the topology label."""
@@ -133,16 +119,9 @@ def _over_places(
     topology: Topology, judge: Callable[[Topology, Workload, str], Finding]
 ) -> Iterator[Finding]:
     """Yields the result of ``judge`` for each workload with several replicas, for nodes and for zones."""
-    inventory = topology.inventory
-    for workload in inventory.scalable:
-        if inventory.wanted(workload) < 2:
-            yield Finding.not_applicable(workload, ONE_REPLICA)
-        elif inventory.is_placeholder(workload):
-            yield Finding.not_applicable(workload, PLACEHOLDER)
-        else:
-            yield from (judge(topology, workload, key) for key in PLACES)
-
-    yield from left_out(inventory)
+    return for_spreadable(
+        topology.inventory, lambda workload: [judge(topology, workload, key) for key in PLACES]
+    )
 
 
 def _judge_constraints(topology: Topology, workload: Workload, key: str) -> Finding:
@@ -486,9 +465,8 @@ def _placement_remedy(
 
 def _start_remedy(inventory: Inventory, workload: Workload) -> str:
     """Returns the remedy for a workload without a ready replica, for which the spread does not matter yet."""
-    pods = (pod for pod in inventory.pods_of(workload) if not is_terminated(pod))
-    pod = next(pods, None)
-    described_object = {"kind": "Pod", **pod} if pod else workload.obj
+    pods = inventory.live_pods(workload)
+    described_object = {"kind": "Pod", **pods[0]} if pods else workload.obj
     return f"correct the error that {describe_command(described_object)} shows"
 
 

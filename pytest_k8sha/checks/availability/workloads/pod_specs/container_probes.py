@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING, Any
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.checks.availability.workloads.fixes import rollouts
 from pytest_k8sha.checks.availability.workloads.fixes.planner import Planner, with_fixes
 from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.containers import long_running
 from pytest_k8sha.core.kubernetes.ports import numbers_by_name
+from pytest_k8sha.core.kubernetes.probes import timing_of
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.models.workloads import remedies, unmanaged_pods
 from pytest_k8sha.models.workloads.container_fields import (
@@ -74,7 +76,7 @@ def probes(inventory: Inventory) -> Iterator[Finding]:
             continue
 
         serving = inventory.serving(workload)
-        sidecars = [c for c in [*workload.containers, *workload.sidecars] if c not in serving]
+        sidecars = [c for c in long_running(workload.pod) if c not in serving]
         for container in serving:
             if is_placeholder(container):
                 yield _check_injected_probe(inventory, workload, container)
@@ -121,10 +123,8 @@ def _missing_probes(container: Object) -> list[str]:
     """
     required = ["readinessProbe", "livenessProbe"]
     liveness = container.get("livenessProbe")
-    if liveness:
-        seconds = int(liveness.get("initialDelaySeconds") or 0) + _failure_seconds(liveness)
-        if seconds < TIME_TO_START:
-            required.append("startupProbe")
+    if liveness and timing_of(liveness).first_failure < TIME_TO_START:
+        required.append("startupProbe")
 
     return [probe for probe in required if not container.get(probe)]
 
@@ -170,7 +170,7 @@ def distinct_probes(inventory: Inventory) -> Iterator[Finding]:
             yield Finding.not_applicable(workload, "it gets no requests")
             continue
 
-        for container in [*workload.containers, *workload.sidecars]:
+        for container in long_running(workload.pod):
             yield _compare_probes(workload, container)
 
     yield from unmanaged_pods.unjudged(inventory)
@@ -186,8 +186,8 @@ def _compare_probes(workload: Workload, container: Object) -> Finding:
 
     ports = numbers_by_name([container])
     identical = handlers_of(ready, ports) == handlers_of(live, ports)
-    ready_seconds = _failure_seconds(ready)
-    live_seconds = _failure_seconds(live)
+    ready_seconds = timing_of(ready).failure
+    live_seconds = timing_of(live).failure
     if identical:
         observation = (
             f"the liveness and readiness probes are identical ({describe_handler(ready)}); "
@@ -226,11 +226,6 @@ def check_distinct_probes(inventory: Inventory, judge: Judge) -> None:
     judge.add(with_fixes(inventory, distinct_probes(inventory), _fix))
 
 
-def _failure_seconds(probe: Mapping[str, Any]) -> int:
-    """Returns how long a probe must fail before the kubelet acts. The default is 3 periods of 10 s."""
-    return int(probe.get("failureThreshold") or 3) * int(probe.get("periodSeconds") or 10)
-
-
 def _fix(planner: Planner, result: Finding) -> Fix | None:
     """Adds a startup probe, or makes the liveness probe fail later.
 
@@ -239,20 +234,17 @@ def _fix(planner: Planner, result: Finding) -> Fix | None:
     if result.code not in {"missing-probe:startupProbe", _IDENTICAL}:
         return None
 
-    workload = planner.workload(result)
-    container = rollouts.container_of(workload, result) if workload else None
-    if workload is None or container is None or not rollouts.is_safe(planner, workload):
+    target = rollouts.container_to_patch(planner, result)
+    if target is None:
         return None
 
+    workload, container = target
     live = container["livenessProbe"]
     name = f"container {container['name']} of {workload}"
     if result.code == _IDENTICAL:
-        seconds = max(TIME_TO_START, 3 * _failure_seconds(container["readinessProbe"]))
-        fields: Object = {
-            "livenessProbe": {
-                "failureThreshold": math.ceil(seconds / (live.get("periodSeconds") or 10))
-            }
-        }
+        seconds = max(TIME_TO_START, 3 * timing_of(container["readinessProbe"]).failure)
+        failures = math.ceil(seconds / timing_of(live).period)
+        fields: Object = {"livenessProbe": {"failureThreshold": failures}}
         summary = f"Restart {name} only after its liveness probe has failed for {seconds} s"
     else:
         request = live.get("httpGet") or {}

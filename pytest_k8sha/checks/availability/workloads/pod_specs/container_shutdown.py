@@ -16,6 +16,7 @@ from pytest_k8sha.clusters.kube import changes
 from pytest_k8sha.core.add_ons import GracefulShutdown
 from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.finding import Finding, Subject
+from pytest_k8sha.core.kubernetes.endpoints import is_headless
 from pytest_k8sha.core.kubernetes.flags import command_line
 from pytest_k8sha.core.kubernetes.image_names import program_of
 from pytest_k8sha.core.kubernetes.objects import value_at
@@ -151,7 +152,7 @@ def _needs_no_delay(inventory: Inventory, workload: Workload) -> str:
     services = inventory.fronts_of(workload)
     if all(serves_only_others(inventory, service, workload) for service in services):
         return "its pods have none of the named ports that its Services target, so they get no requests"
-    if all(value_at(service, "spec.clusterIP") == "None" for service in services):
+    if all(map(is_headless, services)):
         return "its Services are headless, so clients choose a pod without a load balancer"
     return ""
 
@@ -276,17 +277,17 @@ def pre_stop_seconds(hook: Mapping[str, Any]) -> float | None:
 
 def _fix(planner: Planner, result: Finding) -> Fix | None:
     """Adds a preStop sleep, or lengthens the grace period."""
-    workload = planner.workload(result)
-    container = rollouts.container_of(workload, result) if workload else None
-    if workload is None or container is None or not rollouts.is_safe(planner, workload):
+    target = rollouts.container_to_patch(planner, result)
+    if target is None:
         return None
 
+    workload, container = target
     grace = _grace_period_for(workload)
     if result.code == "grace-period-too-short":
         summary = f"Give the pods of {workload} {grace} s to stop"
         body: Object = {"spec": {"template": {"spec": {"terminationGracePeriodSeconds": grace}}}}
     else:
-        if planner.minor_version < SLEEP_SINCE:
+        if planner.topology.minor_version < SLEEP_SINCE:
             return None
 
         # Only a hook that does nothing may be replaced.

@@ -1,4 +1,4 @@
-"""Rules for the resources and images of containers. Also exports the rules for probes and shutdown."""
+"""Rules for the resources and images of containers."""
 
 from __future__ import annotations
 
@@ -6,14 +6,6 @@ from collections.abc import Iterator, Mapping
 from functools import partial
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.availability.workloads.pod_specs.container_probes import (
-    distinct_probes,
-    probes,
-)
-from pytest_k8sha.checks.availability.workloads.pod_specs.container_shutdown import (
-    pre_stop_seconds,
-    shutdown,
-)
 from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes import quantity
@@ -37,15 +29,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.models.workloads.model import Inventory, Workload
-
-__all__ = [
-    "distinct_probes",
-    "images",
-    "pre_stop_seconds",
-    "probes",
-    "resources",
-    "shutdown",
-]
 
 
 @remedies.for_any_kind

@@ -16,6 +16,7 @@ from pytest_k8sha.core.kubernetes.autoscalers import min_active_replicas, scale_
 from pytest_k8sha.core.kubernetes.conditions import conditions_of
 from pytest_k8sha.core.kubernetes.containers import all_containers, long_running
 from pytest_k8sha.core.kubernetes.objects import Object, value_at
+from pytest_k8sha.core.kubernetes.pod_resources import written_quantities
 from pytest_k8sha.core.safety.free_text import redact_text
 from pytest_k8sha.models.admission import injectors
 from pytest_k8sha.models.workloads import custom_kinds, keda, remedies, scale_to_zero
@@ -373,10 +374,4 @@ def _without_request(inventory: Inventory, workload: Workload, name: str, only: 
 
 def _requested(spec: Mapping[str, Any]) -> set[str]:
     """Returns the resources that a pod or container requests. A missing request defaults to the limit."""
-    resources = spec.get("resources") or {}
-    return {
-        name
-        for part in ("requests", "limits")
-        for name, size in (resources.get(part) or {}).items()
-        if size
-    }
+    return {name for name, size in written_quantities(spec, "requests").items() if size}

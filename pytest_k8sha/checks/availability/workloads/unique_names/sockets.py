@@ -9,7 +9,7 @@ from pytest_k8sha.checks.availability.workloads.unique_names.conflict import Con
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.containers import long_running
 from pytest_k8sha.core.kubernetes.objects import value_at
-from pytest_k8sha.core.kubernetes.ports import numbers_by_name, ports_of, protocol_of
+from pytest_k8sha.core.kubernetes.ports import host_ports, numbers_by_name, ports_of, protocol_of
 from pytest_k8sha.core.kubernetes.well_known_labels import OPERATING_SYSTEM
 from pytest_k8sha.models.workloads import ports
 
@@ -30,7 +30,7 @@ def container_conflicts(workload: Workload) -> Iterator[Conflict]:
     for container in long_running(workload.pod):
         for port in container.get("ports") or ():
             number = port.get("containerPort")
-            name = f"port {number}/{port.get('protocol', 'TCP')}"
+            name = f"port {number}/{protocol_of(port)}"
             first = owners.setdefault(name, container)
             if first is not container:
                 effect = f"only one of the containers {first['name']} and {container['name']} can listen on it"
@@ -67,7 +67,8 @@ def host_port_conflicts(workloads: list[Workload]) -> Iterator[Conflict]:
 
     Two other workloads with one host port only have to run on different nodes.
     """
-    users = grouped((port, each) for each in workloads for port in _host_ports(each))
+    running = [workload for workload in workloads if workload.replicas]
+    users = grouped((port, each) for each in running for port in sorted({*host_ports(each.pod)}))
     for (number, protocol, _), sharing in users.items():
         sharing.sort(key=str)
         daemon_sets = [each for each in sharing if not each.scalable][:_MAX_DAEMON_SETS]
@@ -85,19 +86,6 @@ def host_port_conflicts(workloads: list[Workload]) -> Iterator[Conflict]:
                 remedy = "give one of them another port, or run them on different nodes"
                 yield Conflict(daemon_set.obj, workload.obj, name, effect, remedy, _CONTAINERS)
                 break
-
-
-def _host_ports(workload: Workload) -> list[tuple[int, str, str]]:
-    if not workload.replicas:
-        return []
-
-    pod = workload.pod
-    key = "containerPort" if pod.get("hostNetwork") else "hostPort"
-    taken = set()
-    for port in ports_of(long_running(pod)):
-        if port.get(key):
-            taken.add((port[key], protocol_of(port), port.get("hostIP", "")))
-    return sorted(taken)
 
 
 def _covers(daemon_set: Workload, workload: Workload) -> bool:
@@ -149,7 +137,7 @@ def address_conflicts(services: list[Object]) -> Iterator[Conflict]:
 
         for address in addresses:
             for port in spec.get("ports") or ():
-                name = f"address {address} port {port['port']}/{port.get('protocol', 'TCP')}"
+                name = f"address {address} port {port['port']}/{protocol_of(port)}"
                 first = owners.setdefault(name, service)
                 # The unspecified address asks for one from DHCP.
                 if first is not service and address.strip("0.:"):
