@@ -34,14 +34,14 @@ _CONTROLLERS = {
 _MUTATING_WEBHOOKS = "mutatingwebhookconfigurations.admissionregistration.k8s.io"
 _MUTATING_POLICIES = "mutatingadmissionpolicies.admissionregistration.k8s.io"
 _NAMED_LISTS = ("containers", "initContainers", "volumes")
-_PLACEMENT = ("affinity", "nodeSelector", "tolerations", "topologySpreadConstraints")
+PLACEMENT_FIELDS = ("affinity", "nodeSelector", "tolerations", "topologySpreadConstraints")
 _COMPARED = ("volumes", "nodeSelector", "priorityClassName", "serviceAccountName")
 """The fields to which the API server only adds. It rewrites others, such as the selectors of an affinity."""
 
 _HARMLESS_IN_POD = frozenset(
     {
         # The rehearsal schedules the new pod with these.
-        *_PLACEMENT,
+        *PLACEMENT_FIELDS,
         *("overhead", "preemptionPolicy", "priority", "priorityClassName", "schedulingGates"),
         # No template sets these for a pod of a StatefulSet.
         *("ephemeralContainers", "hostname", "nodeName", "subdomain"),
@@ -132,7 +132,7 @@ class NextPod:
 
         # A RuntimeClass adds a node selector and tolerations too.
         if not self.is_mutated and not spec.get("runtimeClassName"):
-            for key in _PLACEMENT:
+            for key in PLACEMENT_FIELDS:
                 if key not in self._declared:
                     spec.pop(key, None)
             spec["tolerations"] = [*spec.get("tolerations", ()), *self._admitted_tolerations()]

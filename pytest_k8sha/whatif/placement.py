@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core.errors import ApiError, Inconclusive
 from pytest_k8sha.core.kubernetes.conditions import is_ready
+from pytest_k8sha.core.kubernetes.disruption_budgets import eviction_request
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.wait import eventually
@@ -154,12 +155,9 @@ class Placement:
         return errors
 
     def _request_eviction(self, replica: Replica) -> ApiError | None:
-        name = self.pods[replica].name
-        body = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}}
+        path, body = eviction_request(self.pods[replica].name, replica.namespace)
         try:
-            self.client.request(
-                "POST", f"/api/v1/namespaces/{replica.namespace}/pods/{name}/eviction", body=body
-            )
+            self.client.request("POST", path, body=body)
         except ApiError as error:
             return error
         return None

@@ -33,3 +33,11 @@ def long_running(pod_spec: Mapping[str, Any]) -> list[dict[str, Any]]:
 def volume_mounts(containers: Iterable[Mapping[str, Any]]) -> list[dict[str, Any]]:
     """Returns the volume mounts of these containers, in their order."""
     return [mount for container in containers for mount in container.get("volumeMounts") or ()]
+
+
+def volume_at(container: Mapping[str, Any], path: str) -> str:
+    """Returns the name of the volume that holds a path; empty if the container's own file system does."""
+    mounts = {mount["mountPath"].rstrip("/"): mount["name"] for mount in volume_mounts([container])}
+    parents = [parent for parent in mounts if f"{path}/".startswith(f"{parent}/")]
+    # Mounts can be nested, and the innermost holds the path.
+    return str(mounts[max(parents, key=len)]) if parents else ""

@@ -47,6 +47,17 @@ def needs_scale(budget: Mapping[str, Any]) -> bool:
     return is_percentage or spec.get("maxUnavailable") is not None
 
 
+def eviction_request(name: str, namespace: str, **options: Any) -> tuple[str, dict[str, Any]]:
+    """Returns the path and the body of the POST request that evicts a pod with these ``deleteOptions``."""
+    body = {
+        "apiVersion": "policy/v1",
+        "kind": "Eviction",
+        "metadata": {"name": name, "namespace": namespace},
+        "deleteOptions": options,
+    }
+    return f"/api/v1/namespaces/{namespace}/pods/{name}/eviction", body
+
+
 def is_by_budget(error: ApiError) -> bool:
     """Whether a budget refused the eviction, and not a webhook or a busy API server."""
     causes = error.details.get("causes") or []

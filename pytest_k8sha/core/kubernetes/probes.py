@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
+PROBES = ("startupProbe", "livenessProbe", "readinessProbe")
+
 
 class Timing(NamedTuple):
     """The seconds and the thresholds of a probe."""

@@ -12,10 +12,10 @@ from typing import Any, NamedTuple
 
 from pytest_k8sha.core.kubernetes.flags import command_line, parse_flags
 from pytest_k8sha.core.kubernetes.ports import port_number
+from pytest_k8sha.core.kubernetes.probes import PROBES
 
 Container = Mapping[str, Any]
 
-PROBES = ("startupProbe", "livenessProbe", "readinessProbe")
 IMPLICIT_PORTS = frozenset(
     {4191, 8081, 8558, 9440, 9443, 9901, 9990, 10250, 10254, 13133, 15020, 15021, 15090}
 )

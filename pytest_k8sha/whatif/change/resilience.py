@@ -14,6 +14,7 @@ from pytest_k8sha.whatif import outcomes, scenarios, sweep, verdicts
 from pytest_k8sha.whatif.change import baseline
 from pytest_k8sha.whatif.change.effects import harmful
 from pytest_k8sha.whatif.findings import REMEDIES
+from pytest_k8sha.whatif.next_pods import PLACEMENT_FIELDS
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
@@ -23,7 +24,6 @@ if TYPE_CHECKING:
 _RANK = {Verdict.PASSED: 0, Verdict.INCONCLUSIVE: 1, Verdict.FAILED: 2}
 _HEALTHY = (0, False)
 """The start of the `_severity` of a workload that recovers."""
-_PLACEMENT = ("affinity", "nodeSelector", "tolerations", "topologySpreadConstraints")
 
 
 def effects(rehearsal: Rehearsal, journal: Journal) -> Iterator[Finding]:
@@ -150,7 +150,8 @@ def placement(state: State, workload: str) -> Object:
     replicas = state.replicas.get(workload)
     if not replicas:
         return {}
-    return {"replicas": len(replicas), **{key: replicas[0].template.get(key) for key in _PLACEMENT}}
+    fields = {key: replicas[0].template.get(key) for key in PLACEMENT_FIELDS}
+    return {"replicas": len(replicas), **fields}
 
 
 def _is_spread(placement: Object) -> bool:

@@ -12,7 +12,12 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.errors import ApiError, RequestError
 from pytest_k8sha.core.kubernetes.conditions import is_ready
-from pytest_k8sha.core.kubernetes.disruption_budgets import is_by_budget, is_by_overlapping_budgets
+from pytest_k8sha.core.kubernetes.disruption_budgets import (
+    eviction_request,
+    is_by_budget,
+    is_by_overlapping_budgets,
+)
+from pytest_k8sha.core.kubernetes.objects import name_of, namespace_of
 from pytest_k8sha.models.nodes import node_autoscalers
 from pytest_k8sha.models.workloads import unmanaged_pods
 from pytest_k8sha.models.workloads.controls import REDUNDANCY
@@ -42,14 +47,7 @@ def evict(cluster: Cluster, pod: Object, deadline: clock.Deadline) -> None:
 
     Raises `ApiError`: 429 if the budget allows no disruption, 500 if two budgets match.
     """
-    meta = pod["metadata"]
-    body = {
-        "apiVersion": "policy/v1",
-        "kind": "Eviction",
-        "metadata": {"name": meta["name"], "namespace": meta["namespace"]},
-        "deleteOptions": {"dryRun": ["All"]},
-    }
-    path = f"/api/v1/namespaces/{meta['namespace']}/pods/{meta['name']}/eviction"
+    path, body = eviction_request(name_of(pod), namespace_of(pod), dryRun=["All"])
     while True:
         try:
             cluster.client.request("POST", path, query={"dryRun": "All"}, body=body)

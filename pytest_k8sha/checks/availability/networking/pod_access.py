@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.kubernetes.containers import volume_at
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
 from pytest_k8sha.core.kubernetes.ports import target_of
 from pytest_k8sha.core.kubernetes.selectors import covers
@@ -71,12 +72,10 @@ def _port_for(service_spec: Object, targets: Collection[object]) -> int | None:
 
 def temporary_volume(pod_spec: Object, container: Object, path: str) -> str:
     """Describes the volume of a path if it ends with the pod; empty if it is persistent."""
-    mounts = {m["mountPath"].rstrip("/"): m["name"] for m in container.get("volumeMounts") or []}
-    parents = [mount_path for mount_path in mounts if f"{path}/".startswith(f"{mount_path}/")]
-    if not parents:
+    name = volume_at(container, path)
+    if not name:
         return "the container's own file system"
 
-    name = mounts[max(parents, key=len)]
     volume = next(volume for volume in pod_spec["volumes"] if volume["name"] == name)
     for kind in ("emptyDir", "ephemeral"):
         if kind in volume:

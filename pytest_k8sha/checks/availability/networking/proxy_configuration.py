@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
-from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import SystemAbsent
@@ -18,8 +17,6 @@ from pytest_k8sha.lint.sources import skipped
 from pytest_k8sha.models.workloads.results import code_of
 
 if TYPE_CHECKING:
-    import re
-
     from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge
@@ -32,12 +29,9 @@ def judge_files(
     judge: Judge,
     text_format: TextFormat,
     warnings: Collection[str],
-    *,
-    preprocessed: re.Pattern[str] | None = None,
 ) -> None:
     """Fails each ConfigMap that has an error, or a warning with one of these cause codes. The files of one namespace
-    are compared with each other. ``preprocessed`` finds a line that makes the rules skip a file."""
-    text_format = replace(text_format, preprocessed=preprocessed or text_format.preprocessed)
+    are compared with each other."""
     mounted = dict.fromkeys(_mounted_config_maps(cluster, namespaces, text_format.program.lower()))
 
     by_namespace: dict[str, dict[str, Object]] = {}

@@ -22,6 +22,7 @@ from pytest_k8sha.core.kubernetes.ports import (
     target_of,
     target_port_number,
 )
+from pytest_k8sha.core.kubernetes.probes import PROBES
 from pytest_k8sha.models.workloads import ports, remedies
 from pytest_k8sha.models.workloads.container_fields import is_placeholder
 from pytest_k8sha.models.workloads.results import uncertain
@@ -252,7 +253,7 @@ def _wrong_port(
 def _settings_text(containers: list[Object]) -> str:
     parts = []
     for container in containers:
-        parts += [container.get(field) for field in ("command", "args", "env", *ports.PROBES)]
+        parts += [container.get(field) for field in ("command", "args", "env", *PROBES)]
     return str(parts)
 
 

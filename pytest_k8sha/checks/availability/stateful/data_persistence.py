@@ -3,7 +3,7 @@ deletes the pod, and reads the marker from the replacement."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from contextlib import ExitStack, suppress
 from dataclasses import asdict
 from typing import TYPE_CHECKING
@@ -21,6 +21,7 @@ from pytest_k8sha.clusters.cleanup import undo
 from pytest_k8sha.clusters.cleanup.undo_names import MARK
 from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, RequestError
+from pytest_k8sha.core.kubernetes.containers import volume_at, volume_mounts
 from pytest_k8sha.core.kubernetes.selectors import required_labels
 from pytest_k8sha.core.kubernetes.storage import claim_template_names
 from pytest_k8sha.core.model import nonce
@@ -44,23 +45,25 @@ CLAIM = "persistentVolumeClaim"
 def places(workload: Workload) -> Iterator[DataFolder]:
     """Yields the data directories of a workload, from its annotation or else from the mounts of its claims."""
     volume_types = _volume_types(workload)
-    mounts = {container["name"]: _mounts_of(container) for container in workload.containers}
+    containers = workload.containers
 
     folders = []
     annotated = workload.annotations.get(DATA_ANNOTATION, "").rstrip("/")
     if annotated:
-        folders.append((_container_with(annotated, mounts), annotated))
+        mounting = [container for container in containers if volume_at(container, annotated)]
+        folders.append(((mounting or containers)[0], annotated))
     else:
-        for container, volume_by_path in mounts.items():
-            for path, volume in volume_by_path.items():
-                if volume_types.get(volume) == CLAIM:
-                    folders.append((container, path))
+        for container in containers:
+            for mount in volume_mounts([container]):
+                if volume_types.get(mount["name"]) == CLAIM:
+                    folders.append((container, mount["mountPath"].rstrip("/")))
 
     selector = required_labels(workload.spec["selector"])
     labels = ",".join(f"{key}={value}" for key, value in selector.items())
     for container, folder in folders:
-        backing = _describe_volume(folder, mounts[container], volume_types)
-        yield DataFolder(workload.namespace, labels, container, folder, backing)
+        volume = volume_at(container, folder)
+        backing = f"{volume_types.get(volume)} {volume}" if volume else "the container's own files"
+        yield DataFolder(workload.namespace, labels, container["name"], folder, backing)
 
 
 def _volume_types(workload: Workload) -> dict[str, str]:
@@ -74,35 +77,6 @@ def _volume_types(workload: Workload) -> dict[str, str]:
     for name in claim_template_names(workload.spec):
         types[name] = CLAIM
     return types
-
-
-def _mounts_of(container: Object) -> dict[str, str]:
-    """Returns the name of the volume at each mount path."""
-    mounts = container.get("volumeMounts") or []
-    return {mount["mountPath"].rstrip("/"): mount["name"] for mount in mounts}
-
-
-def _container_with(folder: str, mounts: Mapping[str, Mapping[str, str]]) -> str:
-    """Returns the first container that has the folder on a volume, or else the first container."""
-    for container, paths in mounts.items():
-        if any(_is_below(folder, path) for path in paths):
-            return container
-    return next(iter(mounts))
-
-
-def _describe_volume(folder: str, mounts: Mapping[str, str], types: Mapping[str, str]) -> str:
-    """Describes the volume that holds a folder, such as ``emptyDir cache``."""
-    paths = [path for path in mounts if _is_below(folder, path)]
-    if not paths:
-        return "the container's own files"
-
-    # Mounts can be nested, and the innermost holds the folder.
-    volume = mounts[max(paths, key=len)]
-    return f"{types.get(volume)} {volume}"
-
-
-def _is_below(folder: str, path: str) -> bool:
-    return f"{folder}/".startswith(f"{path}/")
 
 
 @check(

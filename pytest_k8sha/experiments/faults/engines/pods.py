@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import ApiError, Inconclusive, UsageError
+from pytest_k8sha.core.kubernetes.disruption_budgets import eviction_request
 from pytest_k8sha.core.kubernetes.objects import Object, is_being_deleted, labels_of
 from pytest_k8sha.core.kubernetes.pod_status import container_statuses, is_serving
 from pytest_k8sha.core.kubernetes.selectors import selects
@@ -253,15 +254,9 @@ class PodsEngine:
 def evict(client: Client, name: str, namespace: str, *, uid: str = "") -> None:
     """Evicts one pod. Raises `ApiError`: 429 when its budget is used up, 500 when two budgets match."""
     options: Object = {"preconditions": {"uid": uid}} if uid else {}
-    metadata = {"name": name, "namespace": namespace}
-    body = {
-        "apiVersion": "policy/v1",
-        "kind": "Eviction",
-        "metadata": metadata,
-        "deleteOptions": options,
-    }
+    path, body = eviction_request(name, namespace, **options)
     with ApiError.suppress(404, 409):  # already deleted, or replaced by a pod with the same name
-        client.request("POST", f"/api/v1/namespaces/{namespace}/pods/{name}/eviction", body=body)
+        client.request("POST", path, body=body)
 
 
 def _container_status(pod: Object, container: str) -> Object | None:

@@ -35,7 +35,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge
 
-PROBES = ("readinessProbe", "livenessProbe", "startupProbe")
 _IDENTICAL = "liveness-equals-readiness"
 
 TIME_TO_START = 30
