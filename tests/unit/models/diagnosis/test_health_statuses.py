@@ -210,7 +210,9 @@ def test_the_restarts_of_a_sidecar_count_for_a_stateful_set_unlike_those_of_an_i
     status = {**READY, "initContainerStatuses": [{"name": "proxy", "restartCount": 50}]}
     pod = make("v1/Pod", spec=spec, status=status)
     workload = Workload(make("apps/v1/StatefulSet", spec={"replicas": 1}))
-    inventory = SimpleNamespace(workloads_of_kind=lambda _: [workload], pods_of=lambda _: [pod])
+    inventory = SimpleNamespace(
+        workloads_of_kind=lambda _: [workload], pods_of=lambda _: [pod], ready_count=lambda _: 1
+    )
 
     (finding,) = stateful_sets.health(inventory, [])
 
