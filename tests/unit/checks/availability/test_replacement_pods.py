@@ -238,3 +238,14 @@ def test_a_toleration_is_certain_only_while_the_runtime_class_has_it(current, ex
 
 def test_an_unreadable_runtime_class_is_skipped():
     assert run(NODES, node("a"), *sandboxed(), forbidden="RuntimeClass") == [SKIPPED]
+
+
+@pytest.mark.parametrize(
+    ("kind", "plural"), [("Gateway", "gateways"), ("Policy", "policies"), ("Class", "classes")]
+)
+def test_a_kind_that_was_not_copied_is_not_taken_for_empty(monkeypatch, kind, plural):
+    source = SimpleNamespace(unread={f"{plural}.example.com": "forbidden"})
+    monkeypatch.setattr(restarts, "_source_of_copy", lambda _: source)
+
+    with pytest.raises(Inconclusive, match="they were not copied"):
+        restarts.list_kind(None, "example.com", kind)
