@@ -42,23 +42,17 @@ def flags(container: Container) -> Iterator[Setting]:
             yield Setting(flag.name.lstrip("-"), flag.value, at)
 
 
-def setting(
-    container: Container, *names: str, variable: str = "", files: Iterable[File] = ()
-) -> Setting | None:
-    """Returns the setting that takes effect: a flag overrides a file, and a file overrides ``variable``. The files are
-    ``files`` and those that the command line names. In ``names``, case and ``_`` against ``-`` do not matter."""
-    settings = []
-    value = container.value(variable)
-    if value:
-        settings.append(Setting(variable, value, container.location / "env"))
-
+def setting(container: Container, *names: str, files: Iterable[File] = ()) -> Setting | None:
+    """Returns the setting that takes effect: a flag overrides a file. The files are ``files`` and those
+    that the command line names. In ``names``, case and ``_`` against ``-`` do not matter."""
+    settings: list[Setting] = []
     for file in (*files, *_files_on_command_line(container)):
         settings += _settings_in(file)
     settings += flags(container)
 
     keys = {_key(name) for name in names}
     for item in reversed(settings):
-        if item.name == variable or _key(item.name) in keys:
+        if _key(item.name) in keys:
             return item
     return None
 
