@@ -15,7 +15,7 @@ import click
 from pytest_k8sha.cli import console, options
 from pytest_k8sha.cli.project import init_package
 from pytest_k8sha.core import commands
-from pytest_k8sha.core.errors import EnvironmentFailure, K8shaError, UsageError
+from pytest_k8sha.core.errors import K8shaError, UsageError, write_errors
 from pytest_k8sha.core.kubernetes.image_names import split_image
 from pytest_k8sha.core.settings import bundled
 
@@ -301,12 +301,10 @@ def _write(path: Path, text: str) -> bool:
     if path.exists():
         return False
 
-    try:
+    with write_errors(path):
         path.parent.mkdir(parents=True, exist_ok=True)
         with path.open("x") as file:
             file.write(text)
-    except OSError as error:
-        raise EnvironmentFailure(f"{path} cannot be written ({error.strerror})") from error
     return True
 
 

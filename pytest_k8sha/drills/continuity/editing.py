@@ -13,7 +13,7 @@ from difflib import SequenceMatcher
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import files, limits, text_files, yaml_io
-from pytest_k8sha.core.errors import EnvironmentFailure, FileProblems, UsageError
+from pytest_k8sha.core.errors import FileProblems, UsageError, write_errors
 from pytest_k8sha.models.impact_analysis import documents
 
 if TYPE_CHECKING:
@@ -125,12 +125,10 @@ def _write(document: Document, text: str) -> None:
             problem, remedy="write the text in the ConfigMap as a block, which begins with |"
         )
 
-    try:
+    with write_errors(path):
         files.write(
             path, text_files.encoded_like(result, content), mode=path.stat().st_mode & 0o777
         )
-    except OSError as error:
-        raise EnvironmentFailure(f"{path} cannot be written ({error.strerror})") from error
 
 
 def _replace(lines: list[str], document: Document, text: str) -> None:

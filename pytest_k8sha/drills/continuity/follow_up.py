@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 from ruamel.yaml.scalarstring import DoubleQuotedScalarString
 
 from pytest_k8sha.core import text_files, yaml_io
-from pytest_k8sha.core.errors import EnvironmentFailure, Inconclusive, UsageError
+from pytest_k8sha.core.errors import Inconclusive, UsageError, write_errors
 from pytest_k8sha.core.runtime import file_locks
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.core.yaml_io import SUFFIXES
@@ -69,7 +69,7 @@ def update(
 def _locked(path: Path) -> Iterator[None]:
     """Serializes drills that end at the same time. Locks the folder, so that no lock file gets into the repository."""
     folder = path if path.is_dir() else path.resolve().parent
-    try:
+    with write_errors(path):
         folder.mkdir(parents=True, exist_ok=True)
         descriptor = os.open(folder, os.O_RDONLY)
         try:
@@ -81,8 +81,6 @@ def _locked(path: Path) -> Iterator[None]:
             yield
         finally:
             os.close(descriptor)
-    except OSError as error:
-        raise EnvironmentFailure(f"{path} cannot be written ({error.strerror})") from error
 
 
 def _is_blank(path: Path) -> bool:
