@@ -39,6 +39,12 @@ def deployment(name: str, *, turned: bool) -> dict[str, Any]:
     return {"metadata": {"name": name}, "spec": spec}
 
 
+def read(clusters: dict[str, Cluster], kinds: list[tuple[str, str]]) -> dict[str, list[Any]]:
+    reading = drift.gather(clusters, kinds, "default")
+    assert not reading.problems, reading.problems
+    return reading.objects
+
+
 def main() -> None:
     number = int(sys.argv[1]) if len(sys.argv) > 1 else 5000
     with tempfile.TemporaryDirectory(prefix="k8sha-bench-") as base:
@@ -70,9 +76,7 @@ def main() -> None:
                     deployment("shop", turned=turned), "default"
                 )
             kinds = [("v1", "ConfigMap"), ("apps/v1", "Deployment")]
-            assert drift.compare(drift.read(clusters, kinds, "default")) == [], (
-                "equal, but reported as different"
-            )
+            assert drift.compare(read(clusters, kinds)) == [], "equal, but reported as different"
             west = clusters["west"]
             west.resource("v1", "ConfigMap").patch("c-00007", {"data": {"n": "other"}}, "default")
             west.resource("v1", "ConfigMap").delete("c-00008", "default")
@@ -80,7 +84,7 @@ def main() -> None:
                 "shop", {"spec": {"replicas": 1}}, "default"
             )
             timer = clock.Deadline(0)
-            sets = drift.read(clusters, kinds, "default")
+            sets = read(clusters, kinds)
             listed = timer.spent
             found = drift.compare(sets)
             whole = timer.spent

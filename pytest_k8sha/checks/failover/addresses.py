@@ -322,19 +322,16 @@ def _judge_load_balancer(judge: Judge, cluster: str, service: Object, sockets: _
     judge.that(not problems, description, seen=observation, code=code, about=service)
 
 
-def judge_mistakes(
-    judge: Judge, obj: Object, mistakes: Iterable[Finding], cluster: str = ""
-) -> None:
+def judge_mistakes(judge: Judge, obj: Object, mistakes: Iterable[Finding]) -> None:
     """Reports the mistakes that lint rules found in an object of a cluster. Notes do not count."""
     errors = [mistake for mistake in mistakes if severity_of(mistake) != "note"]
     observations = [error.seen for error in errors]
     remedies = dict.fromkeys(error.remedy for error in errors)
     codes = {error.code for error in errors}
 
-    description = f"{subject(obj)} in {cluster}" if cluster else subject(obj)
     judge.that(
         not errors,
-        description,
+        subject(obj),
         seen="; ".join(observations) or "no rule found a mistake",
         remedy="; ".join(remedies),
         code=",".join(sorted(codes)),

@@ -58,10 +58,10 @@ class EndpointReplies:
 
 
 def query_endpoints(
-    fleet_state: Overview, resolved_names: Iterable[ResolvedName]
+    fleet_overview: Overview, resolved_names: Iterable[ResolvedName]
 ) -> list[EndpointReplies]:
     """Sends requests to every API server of the fleet and every declared service."""
-    endpoints = [*_api_server_endpoints(fleet_state), *_service_endpoints(resolved_names)]
+    endpoints = [*_api_server_endpoints(fleet_overview), *_service_endpoints(resolved_names)]
     requests = [endpoint.order for endpoint in endpoints if endpoint.order is not None]
     replies = iter(ask(requests, times=TIMES))
     results = []
@@ -73,15 +73,15 @@ def query_endpoints(
     return results
 
 
-def _api_server_endpoints(fleet_state: Overview) -> Iterator[Endpoint]:
-    for status in fleet_state.statuses:
+def _api_server_endpoints(fleet_overview: Overview) -> Iterator[Endpoint]:
+    for status in fleet_overview.statuses:
         title = f"API server of {status.name}"
-        if status.name not in fleet_state.clusters:
+        if status.name not in fleet_overview.clusters:
             yield Endpoint(title, WITHIN, problem=status.failure)
             continue
 
         try:
-            yield _api_server_endpoint(title, fleet_state.clusters[status.name])
+            yield _api_server_endpoint(title, fleet_overview.clusters[status.name])
         except K8shaError as error:
             yield Endpoint(title, WITHIN, problem=str(error))
 

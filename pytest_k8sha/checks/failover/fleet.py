@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.identity import ClusterSubject
 from pytest_k8sha.clusters.identity import duplicates as find_duplicates
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.catalogue.declaration import Cause, check
@@ -57,19 +56,11 @@ def check_reachable(fleet_overview: Overview, judge: Judge) -> None:
     So is anything that a context may not read. Each cluster is read once, so a flapping cluster may
     look healthy. Checks that compare clusters are not evaluated if there is only one.
     """
-    answers(judge, fleet_overview)
-
-
-def answers(judge: Judge, fleet_state: Overview) -> None:
-    """Checks that every cluster answers. One that does not fails here, and is inconclusive in the other checks.
-
-    Also records the tables ``fleet`` and ``rights`` for the report's first page.
-    """
-    judge.table(table.NAME, table.rows(fleet_state, clock.epoch()))
-    judge.table(table.RIGHTS, table.rights(fleet_state))
-    for status in fleet_state.statuses:
+    judge.table(table.NAME, table.rows(fleet_overview, clock.epoch()))
+    judge.table(table.RIGHTS, table.rights(fleet_overview))
+    for status in fleet_overview.statuses:
         observation = status.failure or f"responded; its UID is {status.uid or 'unknown'}"
-        judge.that(status.is_reachable, _subject(status), seen=observation, code="unreachable")
+        judge.that(status.is_reachable, status.subject, seen=observation, code="unreachable")
 
 
 @check(
@@ -84,22 +75,17 @@ def answers(judge: Judge, fleet_state: Overview) -> None:
 )
 def check_latency(fleet_overview: Overview, judge: Judge) -> None:
     """The check fails when the median of five requests on an open connection takes more than 1,000 ms."""
-    quick(judge, fleet_overview)
-
-
-def quick(judge: Judge, fleet_state: Overview) -> None:
-    """Checks that the median latency of each API server is at most a second."""
-    for status in readable_clusters(judge, fleet_state, "version and latency"):
+    for status in readable_clusters(judge, fleet_overview, "version and latency"):
         delay = status.delay
         if delay is None:
-            judge.inconclusive(_subject(status), "no latency was measured")
+            judge.inconclusive(status.subject, "no latency was measured")
             continue
 
         judge.measure(
             f"latency of {status.name}", delay, "s", min(status.latency), max(status.latency)
         )
         observation = f"answers in {1000 * delay:.0f} ms, {1000 * SLOW:.0f} ms allowed"
-        judge.that(delay <= SLOW, _subject(status), seen=observation, code="high-latency")
+        judge.that(delay <= SLOW, status.subject, seen=observation, code="high-latency")
 
 
 @check(
@@ -116,19 +102,14 @@ def check_health(fleet_overview: Overview, judge: Judge) -> None:
     """The check fails when a `/readyz` check fails, the scheduler or controller manager has no leader,
     or a Deployment or DaemonSet in kube-system is missing ready pods.
     """
-    healthy(judge, fleet_overview)
-
-
-def healthy(judge: Judge, fleet_state: Overview) -> None:
-    """Checks each entry of ``/readyz``, and the Deployments and DaemonSets of kube-system."""
-    for status in readable_clusters(judge, fleet_state, HEALTH, has_problem=lambda s: s.failing):
+    for status in readable_clusters(judge, fleet_overview, HEALTH, has_problem=lambda s: s.failing):
         summary = (
             ", ".join(status.failing)
             or "every check of /readyz and every system workload is healthy"
         )
         code = cause_code("unhealthy-component", map(_component, status.failing))
         remedy = _repair(status) if status.failing else ""
-        judge.that(not status.failing, _subject(status), seen=summary, code=code, remedy=remedy)
+        judge.that(not status.failing, status.subject, seen=summary, code=code, remedy=remedy)
 
 
 def _repair(status: ClusterStatus) -> str:
@@ -165,21 +146,16 @@ def check_nodes(fleet_overview: Overview, judge: Judge) -> None:
     """The check skips a node for 15 minutes while it joins or leaves the cluster. It is
     inconclusive if neither the status nor the Lease of a ready node shows a heartbeat in the last hour.
     """
-    ready(judge, fleet_overview)
-
-
-def ready(judge: Judge, fleet_state: Overview) -> None:
-    """Checks that every node is ready, except those that are joining or leaving their cluster."""
-    for status in readable_clusters(judge, fleet_state, NODES, has_problem=lambda s: s.not_ready):
+    for status in readable_clusters(
+        judge, fleet_overview, NODES, has_problem=lambda s: s.not_ready
+    ):
         for node, transition in status.transitional.items():
             reason = f"it is not ready because it is {transition}"
-            judge.skipped(
-                f"Node {node} of {_subject(status)}", reason, about=ObjectRef("Node", node)
-            )
+            judge.skipped(f"Node {node} of {status.subject}", reason, about=ObjectRef("Node", node))
 
         if not status.nodes:
             judge.inconclusive(
-                _subject(status), f"it has no {'ready ' if status.transitional else ''}node"
+                status.subject, f"it has no {'ready ' if status.transitional else ''}node"
             )
             continue
 
@@ -188,13 +164,13 @@ def ready(judge: Judge, fleet_state: Overview) -> None:
                 f"no heartbeat of {', '.join(status.stale_nodes)} was found in the last hour, so the "
                 "status Ready may be stale; check the kubelets and kube-controller-manager"
             )
-            judge.inconclusive(_subject(status), reason)
+            judge.inconclusive(status.subject, reason)
             continue
 
         summary = f"{len(status.not_ready)} of {len(status.nodes)} nodes are not ready: {', '.join(status.not_ready)}"
         observation = summary if status.not_ready else f"{len(status.nodes)} nodes are ready"
         code = cause_code("node-not-ready", status.not_ready)
-        judge.that(not status.not_ready, _subject(status), seen=observation, code=code)
+        judge.that(not status.not_ready, status.subject, seen=observation, code=code)
 
 
 @check(
@@ -213,28 +189,20 @@ def check_credentials(fleet_overview: Overview, judge: Judge) -> None:
     skips a token that was issued for at most a day, if the run has only one cluster or the token is
     of k8sha's own account.
     """
-    lasting(judge, fleet_overview)
-
-
-def lasting(judge: Judge, fleet_state: Overview) -> None:
-    """Checks that each context's credentials are valid for long enough. Skips those without an expiry date, and a
-    short-lived token that no failover depends on: that of the only cluster, or of k8sha's own account."""
     now = clock.epoch()
-    for status in readable_clusters(judge, fleet_state, ""):
+    for status in readable_clusters(judge, fleet_overview):
         user = status.short_lived_user
-        if user and (len(fleet_state.statuses) == 1 or user.startswith(_OWN_ACCOUNTS)):
-            judge.skipped(
-                _subject(status), "this run uses a token that was issued for at most a day"
-            )
+        if user and (len(fleet_overview.statuses) == 1 or user.startswith(_OWN_ACCOUNTS)):
+            judge.skipped(status.subject, "this run uses a token that was issued for at most a day")
         elif status.credentials_expiry is None:
             judge.skipped(
-                _subject(status),
+                status.subject,
                 f"its credentials have no expiry date: {status.credentials or status.credentials_type}",
             )
         else:
             left = status.credentials_expiry - now
             summary = f"the {status.credentials} expires in {left / HOUR:.1f} h, {SOON / HOUR:.0f} h are required"
-            judge.that(left >= SOON, _subject(status), seen=summary, code="credentials-expire")
+            judge.that(left >= SOON, status.subject, seen=summary, code="credentials-expire")
 
 
 @check(
@@ -250,23 +218,18 @@ def lasting(judge: Judge, fleet_state: Overview) -> None:
     causes=[Cause("certificate-expires")],
 )
 def check_certificates(fleet_overview: Overview, judge: Judge) -> None:
-    certified(judge, fleet_overview)
-
-
-def certified(judge: Judge, fleet_state: Overview) -> None:
-    """Checks that the serving certificate of each API server is valid for long enough."""
     now = clock.epoch()
-    for status in readable_clusters(judge, fleet_state, "certificate"):
+    for status in readable_clusters(judge, fleet_overview, "certificate"):
         expires_at = status.certificate_expiry
         if expires_at is None:
-            judge.skipped(_subject(status), "the connection does not use TLS")
+            judge.skipped(status.subject, "the connection does not use TLS")
             continue
 
         left = expires_at - now
         summary = (
             f"its certificate expires in {left / HOUR:.1f} h, {SOON / HOUR:.0f} h are required"
         )
-        judge.that(left >= SOON, _subject(status), seen=summary, code="certificate-expires")
+        judge.that(left >= SOON, status.subject, seen=summary, code="certificate-expires")
 
 
 @check(
@@ -290,21 +253,16 @@ def check_permissions(fleet_overview: Overview, judge: Judge) -> None:
     """Permissions are compared for six kinds in the `default` namespace, and for nodes and namespaces.
     Differences for other kinds are not reported. The table `rights` of the report holds the matrix.
     """
-    alike(judge, fleet_overview)
-
-
-def alike(judge: Judge, fleet_state: Overview) -> None:
-    """Checks that no context lacks a permission that another context has."""
-    statuses = list(readable_clusters(judge, fleet_state, "rights"))
+    statuses = list(readable_clusters(judge, fleet_overview, "rights"))
     require_two_clusters(statuses)
-    judge.table(table.RIGHTS, table.rights(fleet_state))
+    judge.table(table.RIGHTS, table.rights(fleet_overview))
     for status in statuses:
         missing = overview.missing_permissions(status, statuses)
         summary = f"lacks what other contexts have: {', '.join(missing)}"
         observation = summary if missing else "has every permission that another context has"
         judge.that(
             not missing,
-            _subject(status),
+            status.subject,
             seen=observation,
             code=cause_code("missing-permission", missing),
         )
@@ -327,27 +285,22 @@ def alike(judge: Judge, fleet_state: Overview) -> None:
     ],
 )
 def check_load_balancers(fleet_overview: Overview, judge: Judge) -> None:
-    addressed(judge, fleet_overview)
-
-
-def addressed(judge: Judge, fleet_state: Overview) -> None:
-    """Checks that every Service of type LoadBalancer has an address."""
-    for status in readable_clusters(judge, fleet_state, "load balancers"):
+    for status in readable_clusters(judge, fleet_overview, "load balancers"):
         if not status.balancers:
-            judge.skipped(_subject(status), "it has no load balancer")
+            judge.skipped(status.subject, "it has no load balancer")
         elif not status.pending_balancers:
-            judge.passed(_subject(status), f"{status.balancers} have an address")
+            judge.passed(status.subject, f"{status.balancers} have an address")
 
         for path in status.pending_balancers:
             namespace, _, name = path.partition("/")
             service = Subject(
-                f"Service {path} on {_subject(status)}", ObjectRef("Service", name, namespace, "v1")
+                f"Service {path} on {status.subject}", ObjectRef("Service", name, namespace, "v1")
             )
             code = f"load-balancer-pending:{path}"
             judge.failed(
                 service,
                 seen="its load balancer has no address",
-                name=str(_subject(status)),
+                name=str(status.subject),
                 code=code,
             )
 
@@ -375,17 +328,12 @@ def check_balance(fleet_overview: Overview, judge: Judge) -> None:
     differs by more than 30 percentage points. It counts the requests of unscheduled pods as well as
     running pods.
     """
-    balanced(judge, fleet_overview)
-
-
-def balanced(judge: Judge, fleet_state: Overview) -> None:
-    """Checks for each resource that the requested shares of the fullest and the emptiest cluster are close enough."""
-    statuses = list(readable_clusters(judge, fleet_state, NODES))
+    statuses = list(readable_clusters(judge, fleet_overview, NODES))
     for resource in ("cpu", "memory"):
         measured = [status for status in statuses if resource in status.share]
         for status in statuses:
             if status not in measured:
-                judge.inconclusive(_subject(status), f"its nodes report no allocatable {resource}")
+                judge.inconclusive(status.subject, f"its nodes report no allocatable {resource}")
 
         require_two_clusters(measured)
         low = min(measured, key=lambda s: s.share[resource])
@@ -422,16 +370,11 @@ def balanced(judge: Judge, fleet_state: Overview) -> None:
 )
 def check_identity(fleet_overview: Overview, judge: Judge) -> None:
     """A cluster is identified by the uid of its kube-system namespace."""
-    distinct(judge, fleet_overview)
-
-
-def distinct(judge: Judge, fleet_state: Overview) -> None:
-    """Checks that no two names refer to the same cluster: a cluster cannot fail over to itself."""
-    duplicates = find_duplicates({status.name: status.uid for status in fleet_state.statuses})
-    for status in readable_clusters(judge, fleet_state, IDENTITY):
+    duplicates = find_duplicates({status.name: status.uid for status in fleet_overview.statuses})
+    for status in readable_clusters(judge, fleet_overview, IDENTITY):
         other = duplicates.get(status.name)
         observation = f"is the same cluster as {other}" if other else f"is {status.uid}"
-        judge.that(other is None, _subject(status), seen=observation, code="duplicate-cluster")
+        judge.that(other is None, status.subject, seen=observation, code="duplicate-cluster")
 
 
 def cause_code(cause: str, values: Iterable[str]) -> str:
@@ -445,26 +388,22 @@ def _component(failure: str) -> str:
     return failure.removeprefix("readyz: ").partition(":")[0].rpartition(" ")[2]
 
 
-def _subject(status: ClusterStatus) -> ClusterSubject:
-    return ClusterSubject(status.name)
-
-
 def readable_clusters(
     judge: Judge,
-    fleet_state: Overview,
+    fleet_overview: Overview,
     *parts: str,
     has_problem: Callable[[ClusterStatus], object] = lambda _: False,
 ) -> Iterator[ClusterStatus]:
     """Yields the clusters for which ``parts`` were read, or enough of them to show a problem. Reports the others as
     inconclusive, with the reason."""
-    for status in fleet_state.statuses:
+    for status in fleet_overview.statuses:
         if not status.is_reachable:
-            judge.inconclusive(_subject(status), f"did not answer: {status.failure}")
+            judge.inconclusive(status.subject, f"did not answer: {status.failure}")
             continue
 
         unread = [status.unread[part] for part in parts if part in status.unread]
         if unread and not has_problem(status):
-            judge.inconclusive(_subject(status), f"could not be read: {unread[0]}")
+            judge.inconclusive(status.subject, f"could not be read: {unread[0]}")
         else:
             yield status
 

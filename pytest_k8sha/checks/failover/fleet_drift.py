@@ -67,27 +67,24 @@ def check_drift(fleet_overview: Overview, federation_plan: Plan, judge: Judge) -
     `left_out`. It exits with an error if a cluster cannot be read, two names refer to the same
     cluster, or there is nothing to compare.
     """
-    without_drift(judge, fleet_overview, federation_plan)
-
-
-def without_drift(judge: Judge, fleet_state: Overview, plan: Plan) -> None:
-    """Compares each declared set of objects in each cluster with the first cluster that could be read."""
-    if not plan.sets:
+    if not federation_plan.sets:
         raise NotEvaluated(
             "no set of objects is declared as identical",
             remedy="declare `sets` in the federation plan",
         )
     rows = []
-    for set_plan in plan.sets:
-        rows += _judge_set(judge, fleet_state, set_plan)
+    for set_plan in federation_plan.sets:
+        rows += _judge_set(judge, fleet_overview, set_plan)
     judge.table("drift", rows)
 
 
-def _judge_set(judge: Judge, fleet_state: Overview, set_plan: SetPlan) -> list[dict[str, str]]:
+def _judge_set(judge: Judge, fleet_overview: Overview, set_plan: SetPlan) -> list[dict[str, str]]:
     """Compares one set of objects across the clusters. Returns a table row for each difference."""
     object_set = ObjectRef.for_name(f"set {set_plan.name}")
-    names = [status.name for status in readable_clusters(judge, fleet_state, "")]
-    reachable = {name: fleet_state.clusters[name] for name in names if name in fleet_state.clusters}
+    names = [status.name for status in readable_clusters(judge, fleet_overview)]
+    reachable = {
+        name: fleet_overview.clusters[name] for name in names if name in fleet_overview.clusters
+    }
     read = drift.gather(reachable, set_plan.wanted, set_plan.namespace, set_plan.labels)
     for name, problem in read.problems.items():
         judge.inconclusive(ObjectRef.for_name(f"{object_set} in {name}"), str(problem))

@@ -9,7 +9,6 @@ from pytest_k8sha.checks.failover.fleet import (
     readable_clusters,
     require_two_clusters,
 )
-from pytest_k8sha.clusters.identity import ClusterSubject
 from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.kubernetes.versions import minor_of
 from pytest_k8sha.models.fleet.cluster_status import NODES
@@ -32,30 +31,21 @@ if TYPE_CHECKING:
 )
 def check_versions(fleet_overview: Overview, judge: Judge) -> None:
     """If a server emulates a version, that version counts."""
-    current(judge, fleet_overview)
-
-
-def current(judge: Judge, fleet_state: Overview) -> None:
-    """Checks that API servers are at most one minor version apart. An emulated version counts as the version."""
     statuses = []
-    for status in readable_clusters(judge, fleet_state, "version and latency"):
-        # `speaks` is the minor version that the API server serves, and `spoken` is that version as text.
+    for status in readable_clusters(judge, fleet_overview, "version and latency"):
         if status.served_minor:
             statuses.append(status)
         else:
-            judge.inconclusive(
-                ClusterSubject(status.name),
-                f"its version cannot be read: {status.served_version!r}",
-            )
+            reason = f"its version cannot be read: {status.served_version!r}"
+            judge.inconclusive(status.subject, reason)
 
     require_two_clusters(statuses)
     newest = max(statuses, key=lambda s: s.served_minor)
     for status in statuses:
-        subject = ClusterSubject(status.name)
         summary = f"serves {status.served_version}, and {newest.name} {newest.served_version}"
         judge.that(
             newest.served_minor - status.served_minor <= 1,
-            subject,
+            status.subject,
             seen=summary,
             code="api-server-version-skew",
         )
@@ -75,14 +65,9 @@ def check_kubelets(fleet_overview: Overview, judge: Judge) -> None:
     """The check fails when a kubelet is newer than its API server, or more than three minor versions
     older.
     """
-    fitting(judge, fleet_overview)
-
-
-def fitting(judge: Judge, fleet_state: Overview) -> None:
-    """Checks that the kubelets of each cluster are within the version skew that its API server supports."""
     for status in readable_clusters(
         judge,
-        fleet_state,
+        fleet_overview,
         "version and latency",
         NODES,
         has_problem=lambda s: s.unsupported_kubelets,
@@ -95,15 +80,13 @@ def fitting(judge: Judge, fleet_state: Overview) -> None:
             minor_of(status.version) and status.kubelets and all(map(minor_of, status.kubelets))
         )
         if not versions_known and not status.unsupported_kubelets:
-            judge.inconclusive(
-                ClusterSubject(status.name), "the API server, or a kubelet, reports no version"
-            )
+            judge.inconclusive(status.subject, "the API server, or a kubelet, reports no version")
             continue
 
         observation = f"API server {status.version}: {summary or 'every kubelet is within the supported skew'}"
         judge.that(
             not status.unsupported_kubelets,
-            ClusterSubject(status.name),
+            status.subject,
             seen=observation,
             code="kubelet-version-skew",
         )

@@ -59,7 +59,7 @@ def check_credentials(
     """
     from pytest_k8sha.checks.failover.replicas.survey import ReplicaSurvey
 
-    names = [status.name for status in readable_clusters(judge, fleet_overview, "")]
+    names = [status.name for status in readable_clusters(judge, fleet_overview)]
     clusters = {name: cluster for name, cluster in fleet_overview.clusters.items() if name in names}
     judge.add(ReplicaSurvey(clusters, declared_primaries, namespaces).findings())
     if not judge.findings:

@@ -206,13 +206,6 @@ def check_dns(fleet_overview: Overview, resolved_names: list[ResolvedName], judg
     If a load balancer has a host name instead of an address, as on AWS, this machine's resolver
     looks it up. If the lookup fails, the check is inconclusive.
     """
-    judge_leads(judge, fleet_overview, resolved_names)
-
-
-def judge_leads(
-    judge: Judge, fleet_state: Overview, resolved_names: Iterable[ResolvedName]
-) -> None:
-    """Checks that each name resolves, and only to addresses of the clusters that may serve it."""
     dns_names = [resolved for resolved in resolved_names if resolved.asked]
     if not dns_names:
         raise NotEvaluated(
@@ -238,25 +231,25 @@ def judge_leads(
             code = "unexpected-address:" + ",".join(sorted(foreign))
             judge.that(not foreign, resolved, seen=observation, name=resolved.ref.name, code=code)
         elif service.object:
-            _judge_owner(judge, fleet_state, resolved)
+            _judge_owner(judge, fleet_overview, resolved)
         else:
             judge.inconclusive(
                 resolved, f"{observation}; the plan gives no `object` or `addresses`"
             )
 
 
-def _judge_owner(judge: Judge, fleet_state: Overview, resolved: ResolvedName) -> None:
+def _judge_owner(judge: Judge, fleet_overview: Overview, resolved: ResolvedName) -> None:
     """Checks which cluster owns each address, by reading the service's object in each cluster."""
     owners: dict[str, list[str]] = {}
-    allowed = resolved.service.clusters or [status.name for status in fleet_state.statuses]
+    allowed = resolved.service.clusters or [status.name for status in fleet_overview.statuses]
     unreadable: dict[str, str] = {}
-    for status in fleet_state.statuses:
-        if not status.is_reachable or status.name not in fleet_state.clusters:
+    for status in fleet_overview.statuses:
+        if not status.is_reachable or status.name not in fleet_overview.clusters:
             unreadable[status.name] = f"did not answer: {status.failure}"
             continue
 
         try:
-            for address in addresses(fleet_state.clusters[status.name], resolved.service.object):
+            for address in addresses(fleet_overview.clusters[status.name], resolved.service.object):
                 owners.setdefault(address, []).append(status.name)
         except K8shaError as error:
             unreadable[status.name] = str(error)

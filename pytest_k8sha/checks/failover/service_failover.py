@@ -461,44 +461,42 @@ def _find_overlaps(trial: Trial, acks: list[AcknowledgedWrite]) -> list[str]:
     causes=[Cause("failover-loses-data")],
 )
 def check_failback(workload_lost: Trial, judge: Judge) -> None:
-    data_kept(judge, workload_lost)
-
-
-def data_kept(judge: Judge, trial: Trial) -> None:
-    """Checks that the writes that other members accepted during the fault survive the failback."""
     judge = about(judge, None)
-    require_ledger(trial.no_ledger)
-    loss = require_losses(trial)["users"]
-    users = trial.acks["users"]
-    standby_writes = {ack.seq: ack.settled for ack in users if ack.member != trial.first}
+    require_ledger(workload_lost.no_ledger)
+    loss = require_losses(workload_lost)["users"]
+    users = workload_lost.acks["users"]
+    standby_writes = {ack.seq: ack.settled for ack in users if ack.member != workload_lost.first}
     if not standby_writes:
         judge.inconclusive(
-            "failback", f"no member took over from {trial.first}, so there was no failback"
+            "failback", f"no member took over from {workload_lost.first}, so there was no failback"
         )
         return
 
-    failback = trial.returned
+    failback = workload_lost.returned
     since = failback.fault.start if failback else max(standby_writes.values())
-    primary_writes = [ack for ack in users if ack.member == trial.first and ack.invoked > since]
+    primary_writes = [
+        ack for ack in users if ack.member == workload_lost.first and ack.invoked > since
+    ]
     if not failback and not primary_writes:
         judge.inconclusive(
-            "failback", f"{trial.first} is reported as active, but accepted no further user write"
+            "failback",
+            f"{workload_lost.first} is reported as active, but accepted no further user write",
         )
         return
 
-    subject = f"{trial.first}, after the failback"
+    subject = f"{workload_lost.first}, after the failback"
     observation = f"acknowledged {len(primary_writes)} writes"
     judge.that(
         bool(primary_writes),
         subject,
         seen=observation,
-        name=trial.first,
+        name=workload_lost.first,
         code="no-writes-after-failback",
     )
     lost_writes = sorted(standby_writes.keys() & {*loss.lost, *loss.corrupt})
     summary = f"{len(lost_writes)} of {len(standby_writes)} writes are lost"
     subject = "what was written meanwhile"
-    remedy = f"bring {trial.first} up to date before it serves"
+    remedy = f"bring {workload_lost.first} up to date before it serves"
     judge.that(
         not lost_writes,
         subject,

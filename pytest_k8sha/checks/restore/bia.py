@@ -80,21 +80,17 @@ def check_real_dependencies(restore_plan: Plan, judge: Judge, cluster: Cluster) 
     `objectives: {service: NAME}` in the restore plan takes the RTO and RPO from one service.
     Otherwise, the plan's RPO also applies to backups that the plan does not list.
     """
-    check_dependencies(restore_plan, judge)
+    bia = loaded(restore_plan.bia)
+    fitting(judge, bia)
+
     recorded = (line for path in restore_plan.records for line in Reader(path).lines)
     lines = [line["data"] for line in recorded if line["kind"] == "dependencies"]
     lines.append({**declared_map(cluster.snapshot).as_dict(), "whole": True})
-    bia_map.compare(
-        judge, loaded(restore_plan.bia), reduce(DependencyMap.with_line, lines, DependencyMap())
-    )
-
-
-def check_dependencies(restore_plan: Plan, judge: Judge) -> None:
-    fitting(judge, loaded(restore_plan.bia))
+    bia_map.compare(judge, bia, reduce(DependencyMap.with_line, lines, DependencyMap()))
 
 
 def fitting(judge: Judge, bia: Bia) -> None:
-    """Checks that no service has stricter objectives than its dependencies."""
+    """Checks that no service has stricter objectives than the dependencies that it declares."""
     for service in bia.services:
         # A dependency without data has no RPO, but each one can be down.
         judge.require(*(_dependency_subject(service, name, "RTO") for name in service.dependencies))

@@ -168,19 +168,14 @@ def readable(judge: Judge, inspection: BackupInspection, plan: ManifestsPlan) ->
     causes=[Cause("manifest-backup-not-restorable")],
 )
 def check_accepted(cluster: Cluster, manifest_backup: BackupInspection, judge: Judge) -> None:
-    accepted(judge, cluster, manifest_backup)
-
-
-def accepted(judge: Judge, cluster: Cluster, inspection: BackupInspection) -> None:
-    """Checks that the API server accepts each object in a dry run. Strict validation rejects unknown fields."""
     objects = {
-        key: obj for key, obj in inspection.good.objects.items() if not normalize.skipped(obj)
+        key: obj for key, obj in manifest_backup.good.objects.items() if not normalize.skipped(obj)
     }
 
     def rehearse(key: Key) -> K8shaError | None:
         error = _dry_run_error(cluster, key, objects[key])
         causes = _causes(error)
-        if causes and key in inspection.live:
+        if causes and key in manifest_backup.live:
             # An update may fail only because of the live object: a Deployment's selector is immutable, and a claim
             # cannot shrink. An invalid object is also rejected under a new name.
             create_error = _dry_run_error(cluster, replace(key, name=nonce()), objects[key])
@@ -329,23 +324,17 @@ def check_complete(manifest_backup: BackupInspection, judge: Judge) -> None:
     operator's claims and Secrets are required, because no other object has their content. If an
     object was modified after the backup, its content is not compared.
     """
-    complete(judge, manifest_backup)
-
-
-def complete(judge: Judge, inspection: BackupInspection) -> None:
-    """Checks that each object in the cluster is in the backup, unchanged. An object that changed after the backup
-    started only has to be present; one that was created later is ignored."""
-    inspection.must_be_named()
-    backed_up = inspection.good.objects
+    manifest_backup.must_be_named()
+    backed_up = manifest_backup.good.objects
     fresh = {}
-    for key, obj in inspection.live.items():
-        why = normalize.changed_after_backup(obj, inspection.began, in_backup=key in backed_up)
+    for key, obj in manifest_backup.live.items():
+        why = normalize.changed_after_backup(obj, manifest_backup.began, in_backup=key in backed_up)
         if why:
             fresh[key] = why
-    expected = {key: obj for key, obj in inspection.live.items() if key not in fresh}
+    expected = {key: obj for key, obj in manifest_backup.live.items() if key not in fresh}
     comparable = {key: obj for key, obj in backed_up.items() if key not in fresh}
     comparison = completeness.compare(expected, comparable)
-    for kind, reason in inspection.unlisted.items():
+    for kind, reason in manifest_backup.unlisted.items():
         judge.inconclusive(ObjectRef.for_name(f"kind {kind}"), f"it could not be read: {reason}")
 
     for key, why in sorted(fresh.items()):

@@ -8,7 +8,13 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.clusters.dependencies.routes import GATEWAY_API
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.default_classes import is_default_class
-from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of, name_of, value_at
+from pytest_k8sha.core.kubernetes.objects import (
+    annotations_of,
+    labels_of,
+    name_of,
+    namespace_of,
+    value_at,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
@@ -78,16 +84,16 @@ class Controllers:
             if parent.get("kind", "Gateway") != "Gateway":
                 continue
 
-            wanted = parent.get("namespace") or _namespace(route), parent.get("name")
+            wanted = parent.get("namespace") or namespace_of(route), parent.get("name")
             for gateway in self._gateways:
-                if (_namespace(gateway), name_of(gateway)) == wanted:
+                if (namespace_of(gateway), name_of(gateway)) == wanted:
                     yield gateway
 
     def _of_gateway(self, gateway: Object) -> list[Object]:
         generated = []
         for service in self._services:
             has_label = labels_of(service).get(_GATEWAY_LABEL) == name_of(gateway)
-            if has_label and _namespace(service) == _namespace(gateway):
+            if has_label and namespace_of(service) == namespace_of(gateway):
                 generated.append(service)
         if generated:
             return _if_same_pods(generated)
@@ -104,14 +110,10 @@ class Controllers:
 
 def _if_same_pods(services: Sequence[Object]) -> list[Object]:
     """Returns the first Service if all select the same pods. Otherwise it is not known which one is meant."""
-    pods = [(_namespace(service), value_at(service, "spec.selector")) for service in services]
+    pods = [(namespace_of(service), value_at(service, "spec.selector")) for service in services]
     if not services or any(other != pods[0] for other in pods):
         return []
     return [services[0]]
-
-
-def _namespace(obj: Object) -> str:
-    return str(obj["metadata"].get("namespace", ""))
 
 
 def _ports(service: Object) -> set[int]:

@@ -72,11 +72,6 @@ _KINDS = {
 }
 
 
-def declared_edges(objects: Sequence[Object]) -> list[Edge]:
-    """Returns the edges that workloads, Services, ConfigMaps and routes declare. The objects need namespaces."""
-    return list(map_of(objects).edges)
-
-
 def map_of(objects: Sequence[Object]) -> DependencyMap:
     """Returns the map of these objects, which need namespaces."""
     config_maps = {}

@@ -114,11 +114,9 @@ class HelperPod:
 
 
 @contextmanager
-def temporary_object(
-    resource: Resource, manifest: Object, namespace: str, *, grace: int | None = None
-) -> Iterator[str]:
+def temporary_object(resource: Resource, manifest: Object, namespace: str) -> Iterator[str]:
     """Creates an object and yields its name. Afterwards deletes it, together with the disk or snapshot that was
-    provisioned for it. ``grace`` is in seconds. Raises `ApiError`."""
+    provisioned for it. Raises `ApiError`."""
     name = resource.create(manifest, namespace)["metadata"]["name"]
     try:
         yield name
@@ -129,7 +127,7 @@ def temporary_object(
                 volume_cleanup.release(
                     resource.client, kind.group, kind.plural, resource.get(name, namespace)
                 )
-            resource.delete(name, namespace, grace=grace)
+            resource.delete(name, namespace)
 
 
 @contextmanager

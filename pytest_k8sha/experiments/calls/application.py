@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.endpoints import service_name_of
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, name_of
 from pytest_k8sha.core.kubernetes.owners import workload_of
@@ -63,7 +64,10 @@ class Application:
 
         running = [pod for pod in read("v1", "Pod") if pod["status"].get("phase") == "Running"]
         pods = {pod["metadata"]["uid"]: pod for pod in running}
-        slices = _by_service(read("discovery.k8s.io/v1", "EndpointSlice"))
+        slices = grouped(
+            ((item["metadata"]["namespace"], service_name_of(item)), item)
+            for item in read("discovery.k8s.io/v1", "EndpointSlice")
+        )
         services = read("v1", "Service")
         # A pod's address belongs to its headless Service rather than to another one.
         services.sort(key=lambda service: service["spec"].get("clusterIP") != "None")
@@ -290,15 +294,6 @@ def _service(
             if pod:
                 component.pods.append(pod)
     return component
-
-
-def _by_service(slices: list[Object]) -> dict[tuple[str, str], list[Object]]:
-    """Groups EndpointSlices by the namespace and name of their Service."""
-    grouped: dict[tuple[str, str], list[Object]] = {}
-    for item in slices:
-        service = service_name_of(item)
-        grouped.setdefault((item["metadata"]["namespace"], service), []).append(item)
-    return grouped
 
 
 def _target_ports(item: Object, service_ports: dict[str, int]) -> dict[int, int]:

@@ -20,7 +20,7 @@ from pytest_k8sha.core.wait import eventually, wait_at_most
 from pytest_k8sha.experiments.databases.clients import EndpointClient, PrimaryReader, client_pod
 from pytest_k8sha.experiments.databases.endpoints import endpoints_of
 from pytest_k8sha.experiments.databases.operators import await_primary, primary_of, read_table
-from pytest_k8sha.experiments.databases.pod_database import PodDatabase
+from pytest_k8sha.experiments.databases.pod_database import PodDatabase, require_read_only_replicas
 from pytest_k8sha.experiments.probes.interval import Interval
 from pytest_k8sha.experiments.probes.measurement import Measurement
 from pytest_k8sha.experiments.writes.data_loss.ledger import Ledger
@@ -66,17 +66,12 @@ class Overlap:
 
 @dataclass
 class MemberWrites:
-    """The writes to one member or endpoint. ``place`` is the table, and ``seat`` is the same as `connection`."""
+    """The writes to one member or endpoint. An endpoint has no ``connection``."""
 
     name: str
-    place: str
-    seat: Connection | None
+    table: str
+    connection: Connection | None
     ledger: Ledger
-
-    @property
-    def connection(self) -> Connection | None:
-        """The connection to the member. An endpoint has none."""
-        return self.seat
 
     def attempts(self) -> list[Attempt]:
         """Returns the completed attempts, ordered by sequence number."""
@@ -130,12 +125,7 @@ class ConcurrentWrites:
         if isinstance(self.system, PodDatabase):
             statuses, _ = self.system.statuses()
             self.multi_primary = any(status.component for status in statuses.values())
-            for member, status in statuses.items():
-                setting = status.writable_replica
-                if setting:
-                    raise Inconclusive(
-                        f"test writes would make the replica {member} diverge: {setting}"
-                    )
+            require_read_only_replicas(statuses)
 
         names = self.system.members()
         token = nonce("k8sha").replace("-", "_")
@@ -198,7 +188,7 @@ class ConcurrentWrites:
         return [writer for writer in self.members + endpoints if _has_acknowledged(writer)]
 
     def _written_tables(self) -> list[str]:
-        return [writer.place for writer in self._writers()]
+        return [writer.table for writer in self._writers()]
 
     def histories(self) -> list[History]:
         """Returns the writes and reads of each table. Call `lost` first, which adds the final reads."""
@@ -210,7 +200,7 @@ class ConcurrentWrites:
         for table, client_reads in recorded:
             reads.setdefault(table, []).extend(client_reads)
         return [
-            History(w.name, list(w.ledger.attempts.values()), reads.get(w.place, []))
+            History(w.name, list(w.ledger.attempts.values()), reads.get(w.table, []))
             for w in self._writers()
         ]
 
@@ -345,18 +335,14 @@ class ConcurrentWrites:
         losses = {}
         for writer in self._writers():
             invoked = clock.now()
-            records = read(writer.place)
+            records = read(writer.table)
             values = as_bits(record.seq for record in records)
-            self._final_reads[writer.place] = Read("the final read", invoked, clock.now(), values)
+            self._final_reads[writer.table] = Read("the final read", invoked, clock.now(), values)
             losses[writer.name] = writer.ledger.compare(records, inject=inject)
 
         if not losses:
             raise Inconclusive(f"{self.system} acknowledged no write, so none can be lost")
         return losses
-
-    def rivals(self) -> tuple[AcknowledgedWrite, AcknowledgedWrite] | None:
-        """Returns two acknowledged writes that show a split brain; None if there are none."""
-        return find_split_brain(self.taken())
 
     def _reader(self) -> Callable[[str], list[Record]]:
         """Returns a function that reads the records of a table.
@@ -392,7 +378,7 @@ class ConcurrentWrites:
         """
         writes = self.taken()
         if all(write.term for write in writes):
-            rivals = self.rivals()
+            rivals = find_split_brain(writes)
             if rivals is None:
                 return None
             first, second = rivals

@@ -34,7 +34,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.experiments.databases.engine import Replication
     from pytest_k8sha.experiments.databases.operators import Database
-    from pytest_k8sha.experiments.faults.spec import ExperimentSpec
     from pytest_k8sha.experiments.probes.traffic_thresholds import TrialThreshold
     from pytest_k8sha.experiments.writes.data_loss.split_brain import AcknowledgedWrite
 
@@ -160,12 +159,6 @@ class Case:
         data_loss = replication.loss_remedy or general.data_loss
         return replace(general, outage=outage, data_loss=data_loss)
 
-    def order(self, threshold: TrialThreshold) -> ExperimentSpec:
-        """Returns the spec of the experiment that kills or freezes the primary."""
-        return faults.container_fault(
-            self.system, self.writing.leader, self.action, _rejoin_timeout(threshold)
-        )
-
     def await_replicas(self) -> None:
         """Waits until the database is fit for a fault. Raises `K8shaError` unless it has one primary whose writes reach
         every replica: otherwise the fault could destroy the only copy, and would show nothing about a failover."""
@@ -249,14 +242,10 @@ def run(cluster: ConnectedCluster, cases: Sequence[Case], threshold: TrialThresh
         )
 
 
-def _rejoin_timeout(threshold: TrialThreshold) -> float:
-    return max(REJOIN_TIMEOUT, 2 * threshold.within)
-
-
 def _run_case(
     cluster: ConnectedCluster, case: Case, threshold: TrialThreshold, lock: ClusterLock
 ) -> None:
-    recover_within = _rejoin_timeout(threshold)
+    recover_within = max(REJOIN_TIMEOUT, 2 * threshold.within)
 
     def steady() -> Observation:
         return Observation.all_of([_members_ready(cluster, case), case.steady()])

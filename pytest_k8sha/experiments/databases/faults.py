@@ -43,19 +43,19 @@ PROVE_WITHIN = 60.0
 NODE_PROVE_WITHIN = 120.0
 """Seconds for a node to become NotReady, and for an operator to allow the eviction of its primary."""
 
-_pod_fault = partial(pod_fault_spec, prove_within=PROVE_WITHIN)
-
 
 def experiments(
     cluster: ConnectedCluster, database: Database, primary: str, fault: str, recover_within: float
 ) -> list[tuple[ExperimentSpec, ChaosEngine]]:
     """Returns the experiments that inject the fault, in order. They accept outages and PodDisruptionBudget violations,
     which the trial reports. Raises `NotEvaluated` if the fault is not possible."""
-    if fault in {KILL, FREEZE}:
-        return [(container_fault(database, primary, fault, recover_within), PodsEngine(cluster))]
-
     namespace = database.namespace
-    name = _name(fault, primary)
+    name = f"{fault}-{primary}"[:63].rstrip("-.").replace(".", "-")  # a valid DNS label
+    pod_fault = partial(pod_fault_spec, prove_within=PROVE_WITHIN, recover_within=recover_within)
+    if fault in {KILL, FREEZE}:
+        spec = pod_fault(name, fault, [namespace], [primary], container=database.container(primary))
+        return [(spec, PodsEngine(cluster))]
+
     node = cluster.resource("v1", "Pod").get(primary, namespace)["spec"]["nodeName"]
     managers = database.managers() if isinstance(database, PodDatabase) else []
     pods = {*database.members(), *managers}
@@ -69,9 +69,7 @@ def experiments(
 
     selection = {"namespaces": [namespace], "names": peers} if peers else None
     other = OtherSide.model_validate({"pods": selection, "apiServer": fault != FROM_REPLICAS})
-    spec = _pod_fault(
-        name, "partition", [namespace], [primary], other_side=other, recover_within=recover_within
-    )
+    spec = pod_fault(name, "partition", [namespace], [primary], other_side=other)
     if fault != WITH_NODE:
         return [(spec, PartitionEngine(cluster))]
     if is_control_plane(cluster.resource("v1", "Node").get(node)):
@@ -89,24 +87,3 @@ def experiments(
         (spec, PartitionEngine(cluster, remote=remote)),
         (node_fault_spec(name, "partition", [node], NODE_PROVE_WITHIN), NodesEngine(cluster)),
     ]
-
-
-def container_fault(
-    database: Database, primary: str, fault: str, recover_within: float
-) -> ExperimentSpec:
-    """Returns the spec of the experiment that kills or freezes the server container of the primary."""
-    name = _name(fault, primary)
-    container = database.container(primary)
-    return _pod_fault(
-        name,
-        fault,
-        [database.namespace],
-        [primary],
-        container=container,
-        recover_within=recover_within,
-    )
-
-
-def _name(fault: str, primary: str) -> str:
-    """Returns the name of an experiment, as a valid DNS label."""
-    return f"{fault}-{primary}"[:63].rstrip("-.").replace(".", "-")

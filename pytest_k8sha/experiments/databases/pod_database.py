@@ -400,6 +400,14 @@ class TableConnection:
         self._session.close()
 
 
+def require_read_only_replicas(statuses: Mapping[str, Status]) -> None:
+    """Raises `Inconclusive` if a replica would accept a test write."""
+    for member, status in statuses.items():
+        if status.writable_replica:
+            problem = f"test writes would make the replica {member} diverge"
+            raise Inconclusive(f"{problem}: {status.writable_replica}")
+
+
 def drop_journalled_tables(cluster: ConnectedCluster, step: Mapping[str, Any]) -> None:
     """Drops the tables of a killed run. ``step`` comes from `PodDatabase.drop_tables_undo`."""
     engine = next((engine for engine in DATABASE_ENGINES if engine.name == step["engine"]), None)

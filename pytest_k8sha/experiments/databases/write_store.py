@@ -9,10 +9,10 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.cleanup import undo
-from pytest_k8sha.core.errors import Inconclusive, K8shaError
+from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.experiments.databases import discovery
 from pytest_k8sha.experiments.databases.database import await_primary, primary_of
-from pytest_k8sha.experiments.databases.pod_database import PodDatabase
+from pytest_k8sha.experiments.databases.pod_database import PodDatabase, require_read_only_replicas
 from pytest_k8sha.experiments.writes.data_loss.writes import Record, WriteOutcome
 from pytest_k8sha.experiments.writes.store import ClusterStore, StoreUnavailable
 
@@ -141,14 +141,9 @@ def _drop_if_promoted(database: PodDatabase, table: str, entry: int) -> None:
 
 
 def _require_read_only_replicas(database: Database) -> None:
-    if not isinstance(database, PodDatabase):
-        return
-
-    statuses, _ = database.statuses()
-    for member, status in statuses.items():
-        if status.writable_replica:
-            problem = f"test writes would make the replica {member} diverge"
-            raise Inconclusive(f"{problem}: {status.writable_replica}")
+    if isinstance(database, PodDatabase):
+        statuses, _ = database.statuses()
+        require_read_only_replicas(statuses)
 
 
 @contextmanager

@@ -18,6 +18,7 @@ from statistics import median
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
+from pytest_k8sha.clusters.identity import ClusterSubject
 from pytest_k8sha.clusters.kube import kubeconfig
 from pytest_k8sha.clusters.kube.auth import credentials
 from pytest_k8sha.clusters.kube.transport import tls_handshake
@@ -75,6 +76,8 @@ _MAX_HEARTBEAT_AGE = HOUR
 
 KUBELET_SKEW = 3
 """Minor versions that a kubelet may be behind its API server (https://kubernetes.io/releases/version-skew-policy/)."""
+
+_CACHED_KINDS = {"/api/v1/pods": "Pod", "/api/v1/nodes": "Node", "/api/v1/services": "Service"}
 
 _JSON_KEYS = {
     "certificate_expiry": "serves",
@@ -137,6 +140,10 @@ class ClusterStatus:
     """Nodes whose status is Ready, but for which no recent heartbeat was found."""
 
     @property
+    def subject(self) -> ClusterSubject:
+        return ClusterSubject(self.name)
+
+    @property
     def is_reachable(self) -> bool:
         """Whether the API server is reachable."""
         return not self.failure
@@ -188,20 +195,17 @@ def look(
     status so far before each part, with the remaining parts as unread.
     """
     deadline = clock.Deadline(seconds)
+    api = _Api(cluster, deadline)
     status = ClusterStatus(cluster.name, cluster.state.context)
     try:
         context = kubeconfig.load(cluster.state.kubeconfig or None, cluster.state.context or None)
         status.server, status.context = context.server, context.name
         identity = credentials.of(context)
-        status.credentials_type, status.credentials_expiry, status.credentials = (
-            identity.sort,
-            identity.ends,
-            identity.said,
-        )
+        status.credentials_type = identity.sort
+        status.credentials_expiry = identity.ends
+        status.credentials = identity.said
         status.short_lived_user = identity.short_lived_user
-        status.uid = str(
-            _get(cluster, deadline, "/api/v1/namespaces/kube-system")["metadata"]["uid"]
-        )
+        status.uid = str(api.get("/api/v1/namespaces/kube-system")["metadata"]["uid"])
     except K8shaError as error:
         if not isinstance(error, ApiError) or error.status != 403:
             status.failure, status.took = str(error), deadline.spent
@@ -215,7 +219,7 @@ def look(
         del remaining[name]
 
         try:
-            part(cluster, deadline, status)
+            part(api, status)
         except K8shaError as error:
             status.unread[name] = str(error)
 
@@ -223,50 +227,61 @@ def look(
     return status
 
 
-def _seconds_left(deadline: clock.Deadline, path: str) -> float:
-    """Returns the seconds left for a request. Raises `RequestError` if the deadline has passed."""
-    if deadline.passed:
-        raise RequestError(f"timed out before requesting {path}", value=f"{deadline.seconds:g} s")
-    return max(deadline.left, 0.05)
+@dataclass(frozen=True)
+class _Api:
+    """The API server of a cluster, for requests that all end by one deadline."""
+
+    cluster: ConnectedCluster
+    deadline: clock.Deadline
+
+    def seconds_left(self, path: str) -> float:
+        """Returns the seconds left for a request. Raises `RequestError` if the deadline has passed."""
+        if self.deadline.passed:
+            limit = f"{self.deadline.seconds:g} s"
+            raise RequestError(f"timed out before requesting {path}", value=limit)
+        return max(self.deadline.left, 0.05)
+
+    def get(self, path: str, **query: Any) -> Any:
+        timeout = self.seconds_left(path)
+        return self.cluster.client.request("GET", path, query=query or None, timeout=timeout)
+
+    def items(self, path: str, **query: Any) -> Iterator[Object]:
+        """Yields the objects of a list, page by page.
+
+        A read-only run reuses its cached list of pods, to which ``query`` does not apply. Its bundled checks also
+        reuse those of nodes and Services. The rest must be current.
+        """
+        kind = _CACHED_KINDS.get(path)
+        snapshot = self.cluster.snapshot
+        if kind and self.cluster.is_read_only and (kind == "Pod" or snapshot.read_only):
+            cached = snapshot.cached("v1", kind)
+            if cached is not None:
+                yield from cached
+                return
+
+        page: dict[str, str] = {}
+        while True:
+            answer = self.get(path, limit=PAGE, **query, **page)
+            yield from answer.get("items") or []
+
+            continue_token = answer.get("metadata", {}).get("continue")
+            if not continue_token:
+                return
+            page = {"continue": continue_token}
+
+    def review(self, kind: str, spec: Object) -> Object:
+        """Asks about the client's own permissions, and returns the status of the review."""
+        path = f"/apis/authorization.k8s.io/v1/{kind.lower()}s"
+        body = {"apiVersion": "authorization.k8s.io/v1", "kind": kind, "spec": spec}
+        answer = self.cluster.client.request(
+            "POST", path, body=body, timeout=self.seconds_left(path)
+        )
+        return dict(answer.get("status") or {})
 
 
-def _get(cluster: ConnectedCluster, deadline: clock.Deadline, path: str, **query: Any) -> Any:
-    return cluster.client.request(
-        "GET", path, query=query or None, timeout=_seconds_left(deadline, path)
-    )
-
-
-def _items(
-    cluster: ConnectedCluster, deadline: clock.Deadline, path: str, **query: Any
-) -> Iterator[Object]:
-    """Yields the objects of a list, page by page.
-
-    A read-only run reuses its cached list of pods, to which ``query`` does not apply. Its bundled checks also reuse
-    those of nodes and Services. The rest must be current.
-    """
-    kind = {"/api/v1/pods": "Pod", "/api/v1/nodes": "Node", "/api/v1/services": "Service"}.get(path)
-    if kind and cluster.is_read_only and (kind == "Pod" or cluster.snapshot.read_only):
-        cached = cluster.snapshot.cached("v1", kind)
-        if cached is not None:
-            yield from cached
-            return
-
-    page: dict[str, str] = {}
-    while True:
-        answer = _get(cluster, deadline, path, limit=PAGE, **query, **page)
-        yield from answer.get("items") or []
-
-        continue_token = answer.get("metadata", {}).get("continue")
-        if not continue_token:
-            return
-        page = {"continue": continue_token}
-
-
-def _read_version(
-    cluster: ConnectedCluster, deadline: clock.Deadline, status: ClusterStatus
-) -> None:
+def _read_version(api: _Api, status: ClusterStatus) -> None:
     """Reads the version of the API server, and measures its latency."""
-    version = _get(cluster, deadline, "/version")
+    version = api.get("/version")
     status.version = str(version.get("gitVersion", ""))
     if version.get("emulationMinor") and version["emulationMinor"] != version.get("minor"):
         status.emulates = f"v{version.get('emulationMajor', '1')}.{version['emulationMinor']}"
@@ -274,21 +289,19 @@ def _read_version(
     latencies = []
     for _ in range(LATENCY_SAMPLES):
         timer = clock.Deadline(0)
-        _get(cluster, deadline, "/version")
+        api.get("/version")
         latencies.append(timer.spent)
 
     status.latency = tuple(latencies)
 
 
-def _read_health(
-    cluster: ConnectedCluster, deadline: clock.Deadline, status: ClusterStatus
-) -> None:
+def _read_health(api: _Api, status: ClusterStatus) -> None:
     """Reads what fails in the control plane and in kube-system.
 
     Records each failure immediately, because a later request may fail.
     """
     try:
-        _get(cluster, deadline, "/readyz", verbose="true")
+        api.get("/readyz", verbose="true")
     except ApiError as error:
         # A server that is not ready answers with status 500, and a line such as "[-]etcd failed" for each check.
         if error.status < 500 or "[-]" not in error.message:
@@ -296,24 +309,22 @@ def _read_health(
         failed_checks = parse_health(error.message, ok=False).failed
         status.failing = tuple(f"readyz: {name}" for name in failed_checks)
 
-    for problem in _leaderless(cluster, deadline):
+    for problem in _leaderless(api):
         status.failing += (problem,)
-    for problem in _incomplete_system_workloads(cluster, deadline):
+    for problem in _incomplete_system_workloads(api):
         status.failing += (problem,)
 
 
-def _incomplete_system_workloads(
-    cluster: ConnectedCluster, deadline: clock.Deadline
-) -> Iterator[str]:
+def _incomplete_system_workloads(api: _Api) -> Iterator[str]:
     """Yields a text for each Deployment and DaemonSet of kube-system that lacks ready pods."""
     # This takes more requests, so it is read only once a DaemonSet lacks a pod.
-    exempt_pods = cache(lambda: _daemons_on_transitional_nodes(cluster, deadline))
+    exempt_pods = cache(lambda: _daemons_on_transitional_nodes(api))
 
     for kind, desired_field, ready_field in (
         ("deployment", "spec.replicas", "status.readyReplicas"),
         ("daemonset", "status.desiredNumberScheduled", "status.numberReady"),
     ):
-        for workload in _items(cluster, deadline, f"/apis/apps/v1/namespaces/kube-system/{kind}s"):
+        for workload in api.items(f"/apis/apps/v1/namespaces/kube-system/{kind}s"):
             desired = int(value_at(workload, desired_field) or 0)
             ready = int(value_at(workload, ready_field) or 0)
             if ready >= desired:
@@ -325,29 +336,25 @@ def _incomplete_system_workloads(
             yield f"{kind} {name}: {ready} of {desired} ready"
 
 
-def _daemons_on_transitional_nodes(
-    cluster: ConnectedCluster, deadline: clock.Deadline
-) -> Counter[str]:
+def _daemons_on_transitional_nodes(api: _Api) -> Counter[str]:
     """The number of pods of each DaemonSet of kube-system that are not ready on a node that is joining or being
     removed. Empty if nodes or pods cannot be listed."""
     daemons = Counter[str]()
     with suppress(RequestError):
-        for node in filter(node_lifecycle.transition, _items(cluster, deadline, "/api/v1/nodes")):
+        for node in filter(node_lifecycle.transition, api.items("/api/v1/nodes")):
             selector = f"spec.nodeName={node['metadata']['name']}"
-            for pod in _items(
-                cluster, deadline, "/api/v1/namespaces/kube-system/pods", fieldSelector=selector
-            ):
+            for pod in api.items("/api/v1/namespaces/kube-system/pods", fieldSelector=selector):
                 if is_daemon_set_pod(pod) and not is_ready(pod):
                     daemons[owner_of(pod)["name"]] += 1
     return daemons
 
 
-def _leaderless(cluster: ConnectedCluster, deadline: clock.Deadline) -> Iterator[str]:
+def _leaderless(api: _Api) -> Iterator[str]:
     """Yields the `LEADERS` that have no leader, by the server's clock. Skips one without a Lease: not every
     distribution runs it as a separate process."""
     for name in LEADERS:
         path = f"/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/{name}"
-        answer = cluster.client.answer(path, timeout=_seconds_left(deadline, path))
+        answer = api.cluster.client.answer(path, timeout=api.seconds_left(path))
         if answer.status == 404:
             continue
         if answer.status >= 400:
@@ -365,17 +372,13 @@ def _leaderless(cluster: ConnectedCluster, deadline: clock.Deadline) -> Iterator
             yield f"{name}: no leader for {lease_age:.0f} s"
 
 
-def _read_certificate(
-    cluster: ConnectedCluster,  # noqa: ARG001
-    deadline: clock.Deadline,
-    status: ClusterStatus,
-) -> None:
+def _read_certificate(api: _Api, status: ClusterStatus) -> None:
     """Reads the serving certificate directly: a context that skips verification would not notice its expiry."""
     url = urlsplit(status.server)
     if url.scheme != "https" or not url.hostname:
         return
 
-    left = _seconds_left(deadline, "its certificate")
+    left = api.seconds_left("its certificate")
     answer = tls_handshake.ask(Listener("kube-apiserver", -1, url.hostname, url.port or 443), left)
     if answer.certificate is None:
         raise RequestError(
@@ -385,11 +388,11 @@ def _read_certificate(
     status.certificate_expiry = answer.certificate.ends.timestamp()
 
 
-def _read_nodes(cluster: ConnectedCluster, deadline: clock.Deadline, status: ClusterStatus) -> None:
+def _read_nodes(api: _Api, status: ClusterStatus) -> None:
     """Reads the nodes, and the share of their CPU and memory that pods request."""
     capacity: dict[str, Fraction] = defaultdict(Fraction)
     with_old_status = set()
-    for node in _items(cluster, deadline, "/api/v1/nodes"):
+    for node in api.items("/api/v1/nodes"):
         node_status = node.get("status") or {}
         transition = node_lifecycle.transition(node)
         if transition:
@@ -407,9 +410,9 @@ def _read_nodes(cluster: ConnectedCluster, deadline: clock.Deadline, status: Clu
 
     # The node controller would mark such a node as not ready, unless it is down itself.
     if with_old_status:
-        status.stale_nodes = tuple(sorted(with_old_status - _renewing_nodes(cluster, deadline)))
+        status.stale_nodes = tuple(sorted(with_old_status - _renewing_nodes(api)))
 
-    requested = _requested(cluster, deadline)
+    requested = _requested(api)
     status.share = {
         name: float(requested[name] / total) for name, total in capacity.items() if total
     }
@@ -421,35 +424,33 @@ def _is_old(heartbeat: str | None) -> bool:
     return clock.epoch() - seconds_of(heartbeat) > _MAX_HEARTBEAT_AGE
 
 
-def _renewing_nodes(cluster: ConnectedCluster, deadline: clock.Deadline) -> set[str]:
+def _renewing_nodes(api: _Api) -> set[str]:
     """Returns the nodes that renew their Lease, which is the other form of heartbeat. Empty if that cannot be read."""
     path = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
     names = set()
     with suppress(RequestError):
-        for lease in _items(cluster, deadline, path):
+        for lease in api.items(path):
             renewed = value_at(lease, "spec.renewTime")
             if renewed and not _is_old(renewed):
                 names.add(name_of(lease))
     return names
 
 
-def _requested(cluster: ConnectedCluster, deadline: clock.Deadline) -> dict[str, Fraction]:
+def _requested(api: _Api) -> dict[str, Fraction]:
     """Returns the sum of the requests of all pods, by resource."""
     unfinished = "status.phase!=Succeeded,status.phase!=Failed"
 
     requested: dict[str, Fraction] = defaultdict(Fraction)
-    for pod in _items(cluster, deadline, "/api/v1/pods", fieldSelector=unfinished):
+    for pod in api.items("/api/v1/pods", fieldSelector=unfinished):
         # The field selector does not apply to a cached list.
         if not is_terminated(pod):
             pod_resources.add(requested, pod_resources.requests(pod["spec"]))
     return requested
 
 
-def _read_load_balancers(
-    cluster: ConnectedCluster, deadline: clock.Deadline, status: ClusterStatus
-) -> None:
+def _read_load_balancers(api: _Api, status: ClusterStatus) -> None:
     """Counts the Services of type LoadBalancer, and finds those without an address."""
-    services = _items(cluster, deadline, "/api/v1/services")
+    services = api.items("/api/v1/services")
     balancers = [service for service in services if service["spec"].get("type") == "LoadBalancer"]
     status.balancers = len(balancers)
     pending = [
@@ -460,18 +461,14 @@ def _read_load_balancers(
     status.pending_balancers = tuple(f"{meta['namespace']}/{meta['name']}" for meta in pending)
 
 
-def _read_permissions(
-    cluster: ConnectedCluster, deadline: clock.Deadline, status: ClusterStatus
-) -> None:
+def _read_permissions(api: _Api, status: ClusterStatus) -> None:
     """Reads the client's own permissions from the cluster's authorizers: from the rules for one namespace if the server
     reports them as complete, or else with one access review per verb and resource."""
     pairs = [Pair(verb, group, resource) for group, resource in NAMESPACED for verb in VERBS]
-    review = _review(cluster, deadline, "SelfSubjectRulesReview", {"namespace": NAMESPACE})
+    review = api.review("SelfSubjectRulesReview", {"namespace": NAMESPACE})
     if review.get("incomplete") or review.get("evaluationError"):
         for pair in pairs:
-            status.rights[f"{pair.verb} {pair.resource}"] = _is_allowed(
-                cluster, deadline, pair, NAMESPACE
-            )
+            status.rights[f"{pair.verb} {pair.resource}"] = _is_allowed(api, pair, NAMESPACE)
     else:
         # A rule with resourceNames grants access only to single objects.
         rules = [rule for rule in map(Rule.of, review.get("resourceRules") or []) if not rule.names]
@@ -483,35 +480,21 @@ def _read_permissions(
     # A RoleBinding may name cluster-scoped resources, but grants no access to them.
     for group, resource in CLUSTER_WIDE:
         for verb in VERBS:
-            status.rights[f"{verb} {resource}"] = _is_allowed(
-                cluster, deadline, Pair(verb, group, resource), ""
-            )
+            status.rights[f"{verb} {resource}"] = _is_allowed(api, Pair(verb, group, resource), "")
 
 
-def _is_allowed(
-    cluster: ConnectedCluster, deadline: clock.Deadline, pair: Pair, namespace: str
-) -> bool:
+def _is_allowed(api: _Api, pair: Pair, namespace: str) -> bool:
     attributes = {
         "verb": pair.verb,
         "group": pair.group,
         "resource": pair.resource,
         "namespace": namespace,
     }
-    review = _review(
-        cluster, deadline, "SelfSubjectAccessReview", {"resourceAttributes": attributes}
-    )
+    review = api.review("SelfSubjectAccessReview", {"resourceAttributes": attributes})
     return bool(review.get("allowed"))
 
 
-def _review(cluster: ConnectedCluster, deadline: clock.Deadline, kind: str, spec: Object) -> Object:
-    """Asks the API server about the client's own permissions, and returns the status of the review."""
-    path = f"/apis/authorization.k8s.io/v1/{kind.lower()}s"
-    body = {"apiVersion": "authorization.k8s.io/v1", "kind": kind, "spec": spec}
-    answer = cluster.client.request("POST", path, body=body, timeout=_seconds_left(deadline, path))
-    return dict(answer.get("status") or {})
-
-
-_PARTS: dict[str, Callable[[ConnectedCluster, clock.Deadline, ClusterStatus], None]] = {
+_PARTS: dict[str, Callable[[_Api, ClusterStatus], None]] = {
     "version and latency": _read_version,
     "certificate": _read_certificate,
     HEALTH: _read_health,

@@ -357,23 +357,6 @@ class _Reader:
         return kept
 
 
-def read(
-    clusters: Mapping[str, ConnectedCluster],
-    kinds: Sequence[tuple[str, str]],
-    namespace: str = "",
-    timeout: float = TIMEOUT,
-) -> dict[str, list[Object]]:
-    """Like `gather`, but requires every cluster: one that was not read cannot be called identical.
-
-    Raises `UsageError` for two names of one cluster, `NotEvaluated` if no cluster serves a kind, and `RequestError` if
-    a cluster cannot be read.
-    """
-    reading = gather(clusters, kinds, namespace, timeout=timeout)
-    for error in reading.problems.values():
-        raise error
-    return reading.objects
-
-
 def compare(
     sets: Mapping[str, Iterable[Object]], overrides: Sequence[Override] = ()
 ) -> list[Difference]:

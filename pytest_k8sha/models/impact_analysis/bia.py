@@ -188,11 +188,6 @@ def rpo_tier(seconds: float) -> str:
     return next((name for limit, name in RPO_TIERS[1:] if seconds < limit), BEYOND)
 
 
-def circle(bia: Bia) -> list[str]:
-    """Returns the services in a dependency cycle, in order. Empty if there is no cycle."""
-    return cycle({service.name: service.dependencies for service in bia.services})
-
-
 def _validation_errors(bia: Bia, *, outside: bool) -> Iterator[tuple[tuple[Any, ...], str]]:
     """Yields duplicate and unknown names, and cycles. ``outside`` allows dependencies that the file does not have."""
     names = [service.name for service in bia.services]
@@ -217,7 +212,7 @@ def _validation_errors(bia: Bia, *, outside: bool) -> Iterator[tuple[tuple[Any, 
                     f"there is no service {name!r}",
                 )
 
-    loop = circle(bia)
+    loop = cycle({service.name: service.dependencies for service in bia.services})
     if loop:
         yield (
             ("services",),

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import date, datetime, timedelta, timezone
 from difflib import get_close_matches
+from graphlib import CycleError, TopologicalSorter
 from typing import TYPE_CHECKING, Annotated, Any, Literal, Self
 
 from pydantic import (
@@ -115,23 +116,16 @@ class Entry(PlanModel):
 
 def cycle(needs: Mapping[str, Sequence[str]]) -> list[str]:
     """Returns the names in a dependency cycle, in order. Empty if there is no cycle."""
-    done: set[str] = set()
-
-    def walk(name: str, path: list[str]) -> list[str]:
-        if name in path:
-            return path[path.index(name) :]
-        if name in done:
-            return []
-
-        for other in needs.get(name, []):
-            names = walk(other, [*path, name])
-            if names:
-                return names
-
-        done.add(name)
-        return []
-
-    return next((names for name in needs if (names := walk(name, []))), [])
+    # A cycle is reported from each node to its successor, so each name precedes what it needs.
+    graph = TopologicalSorter[str](dict.fromkeys(needs, ()))
+    for name, others in needs.items():
+        for other in others:
+            graph.add(other, name)
+    try:
+        graph.prepare()
+    except CycleError as error:
+        return list(error.args[1][:-1])
+    return []
 
 
 def similar_key(key: object, keys: Iterable[str]) -> str | None:

@@ -329,21 +329,15 @@ def check_schedules(cluster: ConnectedCluster, velero_plan: VeleroPlan, judge: J
     """A schedule must not exclude anything that must be restored: directly, through its resource
     policy, or through the global volume policy of the Velero server.
     """
-    scheduled(judge, cluster, velero_plan)
-
-
-def scheduled(judge: Judge, cluster: ConnectedCluster, plan: VeleroPlan) -> None:
-    """Checks that an active Schedule fully backs up each namespace of the plan, and that its newest completed backup is
-    recent and is retained for as long as the plan requires."""
-    schedules = with_default_spec(cluster.resource(API, "Schedule").list(plan.namespace))
-    completed = _local_backups(cluster, plan)
-    omissions = omissions_of(judge, cluster, schedules, plan)
+    schedules = with_default_spec(cluster.resource(API, "Schedule").list(velero_plan.namespace))
+    completed = _local_backups(cluster, velero_plan)
+    omissions = omissions_of(judge, cluster, schedules, velero_plan)
     has_unknown_omissions = any(f.is_inconclusive and f.object for f in judge.findings)
     namespaces = cluster.resource("v1", "Namespace").list()
     excluded = {name_of(obj) for obj in namespaces if labels_of(obj).get(LEFT_OUT) == "true"}
 
     last_starts: dict[str, float] = {}
-    for namespace in plan.namespaces:
+    for namespace in velero_plan.namespaces:
         is_excluded = namespace in excluded
         exclusion = f"excludes it because of its label {LEFT_OUT}" if is_excluded else ""
         problems = {}
@@ -356,7 +350,7 @@ def scheduled(judge: Judge, cluster: ConnectedCluster, plan: VeleroPlan) -> None
 
         fix = None
         if not active and not is_excluded:
-            fix = resume(cluster, schedules, plan, namespace)
+            fix = resume(cluster, schedules, velero_plan, namespace)
 
         is_scheduled = judge.that(
             bool(active),
@@ -377,12 +371,12 @@ def scheduled(judge: Judge, cluster: ConnectedCluster, plan: VeleroPlan) -> None
             judge.inconclusive(f"namespace {namespace}: content", reason, about=ref)
 
         newest = _newest_backups(completed, active, namespace)
-        _judge_retention(judge, plan, namespace, newest)
+        _judge_retention(judge, velero_plan, namespace, newest)
         if newest:
             last_starts[namespace] = max(_start_of(backup) for backup in newest)
 
     if last_starts:
-        _judge_ages(judge, cluster, plan, last_starts)
+        _judge_ages(judge, cluster, velero_plan, last_starts)
 
 
 def _describe_schedules(active: set[str], problems: Mapping[str, str], total: int) -> str:

@@ -498,12 +498,11 @@ class _Schedule:
 
     def _location_obstacle(self) -> Method | None:
         """Says why Velero rejects the backups because of their BackupStorageLocation."""
-        locations = {name_of(obj): obj for obj in self.velero.own(GROUP, "BackupStorageLocation")}
-        name = self.template.get("storageLocation") or self.velero.default_location
+        name = self.velero.location_name(self.template)
         if is_redacted(name):
             return Method(State.UNKNOWN, f"has storage settings that {REDACTED}")
 
-        location = locations.get(name)
+        location = self.velero.location(self.template)
         secret = value_at(location, "spec.credential.name")
         if location is None:
             problem, remedy = "does not exist", "create it"

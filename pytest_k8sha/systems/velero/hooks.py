@@ -63,18 +63,14 @@ def check_backup_hooks(velero_backup: Stored, judge: Judge) -> None:
     It is inconclusive without a `hookStatus`, or if two hooks have the same name. It is not
     evaluated if no hook is declared.
     """
-    judge_backup_hooks(judge, velero_backup)
-
-
-def judge_backup_hooks(judge: Judge, stored: Stored) -> None:
-    """Checks that Velero attempted every hook declared for a pod in the archive, that none failed, and that each hook
-    of the backup itself matches a pod. Raises `NotEvaluated` if no hook is declared."""
-    judge = about(judge, stored)
+    judge = about(judge, velero_backup)
     pods = [
-        (str(key), pod) for key, pod in sorted(stored.objects.items()) if key.qualified == "Pod"
+        (str(key), pod)
+        for key, pod in sorted(velero_backup.objects.items())
+        if key.qualified == "Pod"
     ]
-    rules = (stored.spec.get("hooks") or {}).get("resources") or []
-    hook_status = stored.status.get("hookStatus")
+    rules = (velero_backup.spec.get("hooks") or {}).get("resources") or []
+    hook_status = velero_backup.status.get("hookStatus")
     attempted, failed = _counts(hook_status)
 
     due = {}
@@ -85,18 +81,20 @@ def judge_backup_hooks(judge: Judge, stored: Stored) -> None:
 
     # A pod whose first hook failed may be missing from the archive, along with its hook annotations.
     if not (due or rules or attempted):
-        raise NotEvaluated(f"neither the backup {stored.name} nor a pod in it declares a hook")
+        raise NotEvaluated(
+            f"neither the backup {velero_backup.name} nor a pod in it declares a hook"
+        )
     if hook_status is None:
         reason = "it has no hookStatus: its Velero is too old, or it failed before the hooks ran"
-        judge.inconclusive(f"{stored.ref.name}: hooks", reason)
+        judge.inconclusive(f"{velero_backup.ref.name}: hooks", reason)
         return
 
     if due or attempted:
-        _judge_counts(judge, stored, due, attempted, failed)
+        _judge_counts(judge, velero_backup, due, attempted, failed)
 
     names = Counter(rule.get("name") for rule in rules)
     for rule in rules:
-        hook = ObjectRef.for_name(f"{stored.ref.name}: hook {rule.get('name')}")
+        hook = ObjectRef.for_name(f"{velero_backup.ref.name}: hook {rule.get('name')}")
         if names[rule.get("name")] > 1:
             reason = "another one has its name, and Velero reports only one of them"
             judge.inconclusive(hook, reason)

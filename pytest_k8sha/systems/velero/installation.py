@@ -6,6 +6,7 @@ import re
 from functools import cached_property
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.commands import command
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.flags import boolean_flag, command_line, parse_flags
 from pytest_k8sha.core.kubernetes.image_names import program_of, split_image
@@ -87,6 +88,20 @@ class Installation:
             if value_at(location, "spec.default"):
                 return name_of(location)
         return self.flag("default-backup-storage-location") or "default"
+
+    def location_name(self, spec: Object) -> str:
+        """Returns the name of the storage location of a Backup's spec, or of a Schedule's template."""
+        return spec.get("storageLocation") or self.default_location
+
+    def location(self, spec: Object) -> Object | None:
+        """Returns that BackupStorageLocation, if it exists."""
+        locations = {name_of(obj): obj for obj in self.own(GROUP, "BackupStorageLocation")}
+        return locations.get(self.location_name(spec))
+
+    def backup_command(self, schedule: Object) -> str:
+        """Returns the command that runs a Schedule now."""
+        template = "velero -n {} backup create --from-schedule {}"
+        return command(template, self.namespace, name_of(schedule))
 
     @cached_property
     def global_policy(self) -> str:

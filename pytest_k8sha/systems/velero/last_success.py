@@ -171,7 +171,4 @@ def remedy_for(velero: Installation, schedule: Object) -> str:
             "ttl of the Schedule is longer than its interval"
         )
 
-    create = command(
-        "velero -n {} backup create --from-schedule {}", velero.namespace, name_of(schedule)
-    )
-    return f"{first_step}; then run `{create}`"
+    return f"{first_step}; then run `{velero.backup_command(schedule)}`"

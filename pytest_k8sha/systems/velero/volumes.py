@@ -52,28 +52,25 @@ def check_volume_data(velero_backup: Stored, velero_plan: VeleroPlan, judge: Jud
     write that file, and 1.13 and 1.14 may leave out the result, which makes a volume inconclusive.
     So does a copy of zero bytes.
     """
-    judge_volume_data(judge, velero_backup, velero_plan)
+    claims = [key for key in _claims(velero_backup) if key.namespace in velero_plan.namespaces]
+    if expected.control_namespaces(judge, velero_backup, velero_plan) and not claims:
+        raise NotEvaluated(f"no claim of the backup {velero_backup.name} has a volume")
 
-
-def judge_volume_data(judge: Judge, stored: Stored, plan: VeleroPlan) -> None:
-    """Checks that the data of each bound claim is in a snapshot or in the object store."""
-    claims = [key for key in _claims(stored) if key.namespace in plan.namespaces]
-    if expected.control_namespaces(judge, stored, plan) and not claims:
-        raise NotEvaluated(f"no claim of the backup {stored.name} has a volume")
-
-    mounted = set(_mounted_claims(stored))
+    mounted = set(_mounted_claims(velero_backup))
     for key in claims:
-        if not stored.has_volume_info:
+        if not velero_backup.has_volume_info:
             judge.inconclusive(
                 key,
-                f"the backup has no {stored.name}-volumeinfo.json.gz, so it is unknown whether the data was saved; "
-                "Velero writes this file since 1.13, and this check supports backups of 1.15 or newer",
+                f"the backup has no {velero_backup.name}-volumeinfo.json.gz, so it is unknown whether the data was "
+                "saved; Velero writes this file since 1.13, and this check supports backups of 1.15 or newer",
             )
             continue
 
-        step = _next_step(stored, key, is_mounted=key in mounted)
+        step = _next_step(velero_backup, key, is_mounted=key in mounted)
         remedy = f"{step}; then create a new backup"
-        _report(judge, key, *_best_result(_entries(stored, key)), remedy, "volume-data-not-saved")
+        _report(
+            judge, key, *_best_result(_entries(velero_backup, key)), remedy, "volume-data-not-saved"
+        )
 
 
 def _next_step(stored: Stored, key: Key, *, is_mounted: bool) -> str:

@@ -115,7 +115,7 @@ def dry_run_restore(cluster, folder, backed_up, live_objects=()):
     inspection = manifest_checks.BackupInspection(folder, saved, [], by_key(live_objects), {})
 
     judge = Judge()
-    manifest_checks.accepted(judge, cluster, inspection)
+    manifest_checks.check_accepted(cluster, inspection, judge)
     return judge
 
 

@@ -188,14 +188,14 @@ def test_a_short_lived_token_fails_only_if_a_failover_needs_it(
         kubeconfig.Context("prod", {"users": [{"user": {"token": token}}]})
     ).short_lived_user
     judge = Judge()
-    fleet.lasting(
-        judge,
+    fleet.check_credentials(
         Overview(
             [
                 ClusterStatus(f"c{n}", credentials_expiry=ends, short_lived_user=user)
                 for n in range(clusters)
             ]
         ),
+        judge,
     )
     assert {finding.verdict for finding in judge.findings} == {verdict}
 

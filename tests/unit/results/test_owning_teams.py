@@ -56,7 +56,7 @@ def alert_rules(judge, *_):
 
 def manifest_backup(judge, folder, _):
     backup = Backup(folder, {}, about={"started": BACKED_UP})
-    manifests.complete(judge, manifests.BackupInspection(folder, backup, [], services(), {}))
+    manifests.check_complete(manifests.BackupInspection(folder, backup, [], services(), {}), judge)
 
 
 def velero_backup(judge, _, monkeypatch):

@@ -11,6 +11,7 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.checks.restore.databases.dump_restore import hashes
 from pytest_k8sha.core.model import Verdict
 
 if TYPE_CHECKING:
@@ -68,15 +69,13 @@ def _times(table: Table) -> Iterable[float]:
     yield from (time for _, time in table.row_times)
 
 
-def _hashes(table: Table) -> Counter[str]:
-    return Counter(row.partition(":")[0] for row in table.sample)
-
-
 def _is_renamed(table: Table, other: Table) -> bool:
     """Whether two tables are one under two names: equal in rows and columns, or sharing most sampled rows."""
     if table.holds(other):
         return table.columns == other.columns
-    return 2 * (_hashes(table) & _hashes(other)).total() > min(len(table.sample), len(other.sample))
+    return 2 * (hashes(table.sample) & hashes(other.sample)).total() > min(
+        len(table.sample), len(other.sample)
+    )
 
 
 def _judge_missing_table(table: Table, cutoff: float, *, knows_past: bool) -> TableResult:
@@ -146,7 +145,7 @@ def _compare_rows(table: Table, restored: Table, cutoff: float, *, knows_past: b
             Verdict.NOT_EVALUATED, f"{counts}; its columns have changed, so no row can be compared"
         )
 
-    equal = (_hashes(table) & _hashes(restored)).total()
+    equal = (hashes(table.sample) & hashes(restored.sample)).total()
     if older:
         proof = f"all {older.total()} sampled rows from before the dump were restored"
         newer = len(table.sample) - equal

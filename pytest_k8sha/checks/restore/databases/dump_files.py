@@ -14,11 +14,6 @@ if TYPE_CHECKING:
 
 DUMPS = "/k8sha/dumps"
 
-LARGEST = f"""
-find {DUMPS} -name lost+found -prune -o -type f -name "$1" -exec stat -c '%s %n' {{}} + | sort -n | tail -n 1
-"""
-"""Prints the size and path of the largest file. Other files that a job writes, such as a checksum, are smaller than the
-dump."""
 
 NEWEST = f"""
 date +%s
@@ -38,33 +33,17 @@ class Latest:
     now: int = 0
 
 
-class DumpFiles:
-    """The files in a running helper pod that has the claim with the dumps mounted at `DUMPS`."""
-
-    def __init__(self, pod: helper_pod.HelperPod, plan: ApplicationPlan) -> None:
-        self._pod = pod
-        self._plan = plan
-
-    def dump(self) -> tuple[str, int]:
-        """Returns the path of the dump and its size in bytes. The path is empty if there is no file."""
-        size, _, path = self._run_listing(LARGEST).partition(" ")
-        return path, int(size or 0)
-
-    def latest(self) -> Latest:
-        """Returns the dump of the most recent run of the job."""
-        return largest(self._run_listing(NEWEST))
-
-    def _run_listing(self, script: str) -> str:
-        done = self._pod.run(script, self._plan.file, timeout=60)
-        if done.code or done.stderr:
-            raise Inconclusive(
-                f"the files of {self._pod.namespace}/{self._pod.name} cannot be read: {done.stderr}"
-            )
-        return done.stdout.strip()
+def latest(pod: helper_pod.HelperPod, plan: ApplicationPlan) -> Latest:
+    """Returns the dump of the most recent run of the job. The pod has the claim mounted at `DUMPS`."""
+    done = pod.run(NEWEST, plan.file, timeout=60)
+    if done.code or done.stderr:
+        raise Inconclusive(f"the files of {pod.namespace}/{pod.name} cannot be read: {done.stderr}")
+    return largest(done.stdout.strip())
 
 
 def largest(listed: str) -> Latest:
-    """Returns the largest file of the most recent run, from the output of `NEWEST`."""
+    """Returns the largest file of the most recent run, from the output of `NEWEST`. Other files that a job writes,
+    such as a checksum, are smaller than the dump."""
     now, *lines = listed.splitlines()
     files = [line.split(" ", 2) for line in lines]
     last = max((int(time) for time, _, _ in files), default=0)

@@ -7,7 +7,7 @@ provides `DumpScripts` and a `Table` for each of its tables, collections or key 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Protocol, runtime_checkable
@@ -71,11 +71,12 @@ class Table:
 
     def untouched(self, later: Table) -> Counter[str]:
         """Returns the hashes of the sampled rows that are unchanged in ``later``."""
-        return _hashes(Counter(self.sample) & Counter(later.sample))
+        common = Counter(self.sample) & Counter(later.sample)
+        return hashes(common.elements())
 
     def lacks(self, expected: Counter[str]) -> int:
         """Returns how many of the ``expected`` row hashes are not in the sample."""
-        return (expected - _hashes(Counter(self.sample))).total()
+        return (expected - hashes(self.sample)).total()
 
 
 def sample_width(rows: int) -> int:
@@ -86,8 +87,9 @@ def sample_width(rows: int) -> int:
     return width
 
 
-def _hashes(sample: Counter[str]) -> Counter[str]:
-    return Counter(row.partition(":")[0] for row in sample.elements())
+def hashes(sample: Iterable[str]) -> Counter[str]:
+    """Counts the row hashes of a `Table.sample`."""
+    return Counter(row.partition(":")[0] for row in sample)
 
 
 class ScratchServer(Protocol):

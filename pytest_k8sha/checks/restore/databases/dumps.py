@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.checks.availability.stateful.database_replication import MAX_REPLICATION_LAG
 from pytest_k8sha.checks.restore.backup_cronjobs import cronjob_of, why
 from pytest_k8sha.checks.restore.controls import RESTORE
-from pytest_k8sha.checks.restore.databases import dump_source
-from pytest_k8sha.checks.restore.databases.dump_files import DUMPS, DumpFiles, Latest
+from pytest_k8sha.checks.restore.databases import dump_files, dump_source
+from pytest_k8sha.checks.restore.databases.dump_files import DUMPS, Latest
 from pytest_k8sha.checks.restore.databases.restorable import ClaimServer
 from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.durations import HOUR, format_hours
@@ -159,9 +159,9 @@ def _newest_stored_dump(cluster: Cluster, plan: ApplicationPlan) -> Latest:
     """Returns the newest dump in the application's own claim, which is mounted read-only. Raises `Inconclusive` if
     there is none and the job has not succeeded yet."""
     job = cluster.resource("batch/v1", "CronJob").get(plan.cronjob, plan.namespace)
-    reader = helper_pod.manifest(template_of(job), {DUMPS: plan.claim}, container="")
+    reader = helper_pod.manifest(template_of(job), {DUMPS: plan.claim})
     with helper_pod.running(cluster, reader, plan.namespace) as pod:
-        latest = DumpFiles(pod, plan).latest()
+        latest = dump_files.latest(pod, plan)
 
     if not latest.path and not (job.get("status") or {}).get("lastSuccessfulTime"):
         raise Inconclusive(

@@ -6,7 +6,7 @@ import re
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.checks.restore.databases import scratch_manifest
 from pytest_k8sha.checks.restore.databases.dump_files import DUMPS
@@ -20,7 +20,7 @@ from pytest_k8sha.core.errors import Inconclusive, K8shaError
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.kubernetes.pod_status import container_statuses
 from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of
-from pytest_k8sha.core.kubernetes.storage import claim_of
+from pytest_k8sha.core.kubernetes.storage import claim_names
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.experiments.backups.helper_pod import HOME, temporary_object
 from pytest_k8sha.experiments.databases.client_session import COMMAND_NOT_FOUND
@@ -94,16 +94,7 @@ class ScratchPod:
 
     def files(self) -> tuple[list[StoredFile], float]:
         """Returns the files of the claim, and the current time on the pod's clock."""
-        server = self.server
-        command = ["sh", "-c", _LIST]
-        done = execute(
-            server.cluster.client,
-            server.pod,
-            server.namespace,
-            command,
-            container=FILES,
-            timeout=120,
-        )
+        done = _shell(self.server, FILES, _LIST, timeout=120)
         if done.code:
             problem = f"the claim {self.plan.claim} cannot be read: {done.stderr.strip()[-300:]}"
             remedy = "if a program is missing, set `image` of the application in the restore plan"
@@ -134,18 +125,10 @@ class ScratchPod:
             if ".." in path.split("/"):
                 raise Inconclusive(f"the key {file.path} is not a valid path")
 
-            command = ["sh", "-c", _RECEIVE, "sh", path, str(file.size)]
+            arguments = (path, str(file.size))
             chunks = bucket.read(file)
-            client = server.cluster.client
-            timeout = self._time_left()
-            done = execute(
-                client,
-                server.pod,
-                server.namespace,
-                command,
-                container=FILES,
-                stdin=chunks,
-                timeout=timeout,
+            done = _shell(
+                server, FILES, _RECEIVE, *arguments, stdin=chunks, timeout=self._time_left()
             )
             if done.code or done.stdout.strip() != str(file.size):
                 raise Inconclusive(
@@ -199,12 +182,8 @@ class ScratchPod:
     def _run(self, container: str, step: str, script: str, *arguments: str) -> ExecResult:
         """Runs the script of one step. Raises `Inconclusive` if it is killed, or if the image lacks a program."""
         server = self.server
-        command = ["sh", "-c", _RUN, "sh", script, self.plan.only_database, step, *arguments]
-        client = server.cluster.client
-        timeout = self._time_left()
-        done = execute(
-            client, server.pod, server.namespace, command, container=container, timeout=timeout
-        )
+        arguments = (script, self.plan.only_database, step, *arguments)
+        done = _shell(server, container, _RUN, *arguments, timeout=self._time_left())
         if done.code == KILLED:
             raise Inconclusive(f"the step `{step}` was killed in {server}", remedy=MORE_RESOURCES)
         if done.code == COMMAND_NOT_FOUND:
@@ -216,6 +195,15 @@ class ScratchPod:
                 f"the image lacks a program for the step `{step}`: {', '.join(missing) or 'unknown'}"
             )
         return done
+
+
+def _shell(
+    server: Server, container: str, script: str, *arguments: str, **options: Any
+) -> ExecResult:
+    """Runs a script in a container of the server's pod. ``options`` are those of `execute`."""
+    command = ["sh", "-c", script, "sh", *arguments]
+    client = server.cluster.client
+    return execute(client, server.pod, server.namespace, command, container=container, **options)
 
 
 def raise_for_unpacking(done: ExecResult) -> None:
@@ -350,11 +338,7 @@ def raise_if_lost(pod: Object | None, cause: Exception | None = None) -> None:
 
 def _server_user(member: Server, programs: Collection[str]) -> tuple[int, int] | None:
     """Returns the user and group of the server process, or None if it cannot be seen."""
-    client = member.cluster.client
-    command = ["sh", "-c", _OWNERS]
-    done = execute(
-        client, member.pod, member.namespace, command, container=member.container, timeout=60
-    )
+    done = _shell(member, member.container, _OWNERS, timeout=60)
     processes = re.findall(r"^(\d+) (\d+) (.+)$", done.stdout, re.MULTILINE)
     return max(
         ((int(user), int(group)) for user, group, name in processes if name in programs),
@@ -364,18 +348,12 @@ def _server_user(member: Server, programs: Collection[str]) -> tuple[int, int] |
 
 def _attached_node(cluster: ConnectedCluster, namespace: str, claim: str) -> str:
     """Returns the node that a ReadWriteOnce claim is in use on, or an empty string if any node may mount it."""
-    modes = (
-        cluster.resource("v1", "PersistentVolumeClaim")
-        .get(claim, namespace)["spec"]
-        .get("accessModes")
-        or []
-    )
+    obj = cluster.resource("v1", "PersistentVolumeClaim").get(claim, namespace)
+    modes = obj["spec"].get("accessModes") or []
     if {"ReadWriteMany", "ReadOnlyMany"} & set(modes):
         return ""
 
     for pod in cluster.resource("v1", "Pod").list(namespace):
-        if value_at(pod, "status.phase") == "Running" and claim in map(
-            claim_of, pod["spec"].get("volumes") or []
-        ):
+        if value_at(pod, "status.phase") == "Running" and claim in claim_names(pod["spec"]):
             return str(pod["spec"]["nodeName"])
     return ""

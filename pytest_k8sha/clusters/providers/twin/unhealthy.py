@@ -8,7 +8,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.providers.twin.resources import API_SERVICES
-from pytest_k8sha.core.kubernetes.conditions import condition, conditions_of
+from pytest_k8sha.core.kubernetes.conditions import (
+    conditions_of,
+    is_condition_false,
+    is_condition_true,
+)
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted, value_at
 
 if TYPE_CHECKING:
@@ -39,7 +43,7 @@ def omitted(snapshot: ClusterSnapshot) -> dict[str, int]:
 
 
 def _by_description(snapshot: ClusterSnapshot) -> dict[str, list[Object]]:
-    services = [obj for obj in snapshot[API_SERVICES] if _has(obj, "Available", "False")]
+    services = [obj for obj in snapshot[API_SERVICES] if is_condition_false(obj, "Available")]
     namespaces = [obj for obj in snapshot["namespaces"] if is_being_deleted(obj)]
     nodes = [obj for obj in snapshot["nodes"] if _is_under_pressure(obj)]
     return {
@@ -49,12 +53,8 @@ def _by_description(snapshot: ClusterSnapshot) -> dict[str, list[Object]]:
     }
 
 
-def _has(obj: Object, name: str, status: str) -> bool:
-    return condition(obj, name).get("status") == status
-
-
 def _is_under_pressure(node: Object) -> bool:
-    return any(_has(node, name, "True") for name in _RESET_CONDITIONS)
+    return any(is_condition_true(node, name) for name in _RESET_CONDITIONS)
 
 
 def _reduced(obj: Object) -> Object:

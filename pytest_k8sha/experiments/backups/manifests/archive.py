@@ -6,6 +6,7 @@ from __future__ import annotations
 import codecs
 import json
 import lzma
+import stat
 import struct
 import sys
 import tarfile
@@ -77,11 +78,8 @@ def files(path: Path) -> dict[str, bytes]:
         problems.append(FileProblem(str(path), 0, "", message))
 
     if not contents and not problems:
-        problems.append(
-            FileProblem(
-                str(path), 0, "", "is an empty backup: it holds no *.yaml, *.yml or *.json file"
-            )
-        )
+        message = "is an empty backup: it holds no *.yaml, *.yml or *.json file"
+        problems.append(FileProblem(str(path), 0, "", message))
     if problems:
         raise FileProblems(problems)
     return contents
@@ -127,11 +125,8 @@ def _folder(path: Path, problems: list[FileProblem]) -> list[Member]:
     for file in below(path):
         name = file.relative_to(path).as_posix()
         if file.is_symlink():
-            problems.append(
-                FileProblem(
-                    str(path), 0, name, "is a symbolic link; a backup must be self-contained"
-                )
-            )
+            message = "is a symbolic link; a backup must be self-contained"
+            problems.append(FileProblem(str(path), 0, name, message))
         elif file.is_file() and file.suffix.lower() in SUFFIXES:
             members.append((name, file.stat().st_size, file.read_bytes))
 
@@ -146,8 +141,7 @@ def _zip(
     with zipfile.ZipFile(file) as content:
         members = []
         for info in content.infolist():
-            # The upper 16 bits hold the Unix mode, and this file type is a symbolic link.
-            linked = (info.external_attr >> 16) & 0o170000 == 0o120000
+            linked = stat.S_ISLNK(info.external_attr >> 16)  # the upper 16 bits hold the Unix mode
             if _should_read(path, info.filename, problems, linked=linked) and not info.is_dir():
                 archive.declare(info.file_size)
                 members.append(info)
@@ -164,7 +158,7 @@ def _zip(
 def _tar(path: Path, archive: Archive, problems: list[FileProblem]) -> Iterator[Member]:
     with archive.tar() as tar:
         for member in tar:
-            is_special = member.issym() or member.islnk() or not (member.isfile() or member.isdir())
+            is_special = not (member.isfile() or member.isdir())
             if _should_read(path, member.name, problems, linked=is_special) and member.isfile():
                 archive.declare(member.size)
                 file = tar.extractfile(member)
@@ -182,11 +176,8 @@ def _should_read(path: Path, name: str, problems: list[FileProblem], *, linked: 
     """Whether a member should be read. Records a problem for a member that is not allowed in a backup."""
     parts = PurePosixPath(name.replace("\\", "/"))
     if linked:
-        problems.append(
-            FileProblem(
-                str(path), 0, name, "is a link or a device; a backup must be self-contained"
-            )
-        )
+        message = "is a link or a device; a backup must be self-contained"
+        problems.append(FileProblem(str(path), 0, name, message))
     elif parts.is_absolute() or ".." in parts.parts:
         problems.append(FileProblem(str(path), 0, name, "points outside the archive"))
     else:

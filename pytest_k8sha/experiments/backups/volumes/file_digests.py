@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import stat
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from hashlib import sha256
@@ -28,9 +29,6 @@ all -type l -exec sh -c 'for l; do printf "%s\\n%s\\n" "$l" "$(readlink "$l")"; 
 """Prints the mode (hexadecimal), owner, group, size and times of everything except ``lost+found``, then the hash of
 each file, then the target of each link. Works with BusyBox and with the GNU tools."""
 
-_LINK, _FILE, _KIND = 0xA000, 0x8000, 0xF000
-"""The file type bits of a mode (inode(7))."""
-
 
 @dataclass(frozen=True)
 class Entry:
@@ -48,7 +46,7 @@ class Entry:
 
     @property
     def is_file(self) -> bool:
-        return self.mode & _KIND == _FILE
+        return stat.S_ISREG(self.mode)
 
     @property
     def is_empty(self) -> bool:
@@ -91,12 +89,12 @@ def parse(output: str) -> Tree:
     tree: Tree = {}
     for line in stats:
         mode, owner, group, size, written, changed, name = line.split(" ", 6)
-        kind = int(mode, 16) & _KIND
-        if kind in {_FILE, _LINK} and name not in contents:
+        kind = stat.S_IFMT(int(mode, 16))
+        if kind in {stat.S_IFREG, stat.S_IFLNK} and name not in contents:
             raise Inconclusive(f"{name} disappeared: the volume changed while it was read")
 
         content = contents.get(name, "")
-        if kind == _FILE:
+        if kind == stat.S_IFREG:
             content = f"{size} bytes, {content}"
 
         tree[name] = Entry(

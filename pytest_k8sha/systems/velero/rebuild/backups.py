@@ -15,18 +15,16 @@ from pytest_k8sha.checks.restore.rebuild.support import (
     Use,
     secret_beside,
 )
-from pytest_k8sha.core.kubernetes.objects import group_of
+from pytest_k8sha.core.kubernetes.objects import group_in
 from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of
 from pytest_k8sha.extension import (
     Object,
     ObjectRef,
-    name_of,
     value_at,
 )
 from pytest_k8sha.models.backups.tools import Survives
 from pytest_k8sha.models.workloads.pod_references import references
 from pytest_k8sha.systems.velero.completed_backups import defect_of, recovery_point
-from pytest_k8sha.systems.velero.installation import GROUP, Installation
 from pytest_k8sha.systems.velero.last_success import recency_of
 from pytest_k8sha.systems.velero.rebuild import restores
 from pytest_k8sha.systems.velero.recovery_points import locations
@@ -37,6 +35,7 @@ from pytest_k8sha.systems.velero.template import LEFT_OUT, Choice, includes, nee
 
 if TYPE_CHECKING:
     from pytest_k8sha.models.backups.objects import ClusterObjects
+    from pytest_k8sha.systems.velero.installation import Installation
 
 _REPOSITORY_KEY = "velero-repo-credentials"
 
@@ -51,15 +50,14 @@ def _declarations(objects: ClusterObjects) -> Iterator[Declaration]:
 
         backup = max(usable, key=recovery_point)
         spec = backup.get("spec") or template_of(schedule)
-        name = spec.get("storageLocation") or velero.default_location
+        location = velero.location(spec)
         store = locations.store_of(velero, spec)
         inputs = inputs_of(velero, schedule, backup)
         is_outdated = bool(change_since(objects, backup, recovery_point(backup), inputs))
-        for location in velero.own(GROUP, "BackupStorageLocation"):
-            if name_of(location) == name and not store.is_in_cluster:
-                is_confirmed = store.survives < Survives.UNKNOWN and not is_outdated
-                yield _object_backup(velero, schedule, spec, is_confirmed=is_confirmed)
-                yield from _keys(velero, location)
+        if location and not store.is_in_cluster:
+            is_confirmed = store.survives < Survives.UNKNOWN and not is_outdated
+            yield _object_backup(velero, schedule, spec, is_confirmed=is_confirmed)
+            yield from _keys(velero, location)
 
 
 def _object_backup(
@@ -70,7 +68,7 @@ def _object_backup(
     is_redacted = has_redacted_scope(spec)
 
     def holds(ref: ObjectRef, labels: Mapping[str, str] | None) -> bool | None:
-        kind = kinds.get((group_of({"apiVersion": ref.api_version}), ref.kind))
+        kind = kinds.get((group_in(ref.api_version), ref.kind))
         if is_redacted or kind is None:
             return None
         if not (includes(spec, ref.namespace) and choice.takes_resource(kind.qualified)):

@@ -210,12 +210,11 @@ def _resources(values: Object, memory: str) -> Object:
 
 def _data_mover(velero: Installation, template: Object) -> Iterator[RecoveryPod]:
     """Yields the pod that downloads a snapshot's data. It inherits little more than the image of the node agent."""
-    name = template.get("storageLocation") or velero.default_location
-    locations = {name_of(obj): obj for obj in velero.own(GROUP, "BackupStorageLocation")}
+    location = velero.location(template)
     agent = next(
         (obj for obj in velero.own("apps", "DaemonSet") if name_of(obj) == "node-agent"), None
     )
-    if agent is None or name not in locations:
+    if agent is None or location is None:
         return
 
     agent_spec = pod_spec_of(agent)
@@ -235,13 +234,13 @@ def _data_mover(velero: Installation, template: Object) -> Iterator[RecoveryPod]
         return {"metadata": {"labels": labels}, "spec": spec}
 
     yield RecoveryPod(
-        ObjectRef.of(locations[name]),
+        ObjectRef.of(location),
         "Velero's data mover for restores",
         pod("velero.io/data-download", "generic-restore-exposer"),
         "podResources or podLabels of the node agent's ConfigMap. "
         "The mover always runs as root, which its namespace must allow",
         counterpart=pod("velero.io/data-upload", "snapshot-exposer"),
-        store=value_at(locations[name], "spec.config.s3Url") or "s3://",
+        store=value_at(location, "spec.config.s3Url") or "s3://",
         selector=f"{_POD_GROUP}=generic-restore-exposer",
         needs_api_server=True,
         doubt="the ConfigMap of the node agent could not be read" if config is None else "",

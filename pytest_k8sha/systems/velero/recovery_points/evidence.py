@@ -175,16 +175,8 @@ class BackupEvidence:
         else:
             return answer
 
-        advice = f"create a new one with `{self._create_command}`"
+        advice = f"create a new one with `{self.velero.backup_command(self.schedule)}`"
         return awaiting_next_backup(answer, f"{problem}, and does not say of which; {advice}")
-
-    @property
-    def _create_command(self) -> str:
-        return command(
-            "velero -n {} backup create --from-schedule {}",
-            self.velero.namespace,
-            name_of(self.schedule),
-        )
 
     @cached_property
     def next_location(self) -> Store:
@@ -211,7 +203,7 @@ class BackupEvidence:
     @cached_property
     def _broken_repositories(self) -> dict[str, Obstacle]:
         """By namespace. One that was left over from another uploader does not matter beside a ready one."""
-        location = self.template.get("storageLocation") or self.velero.default_location
+        location = self.velero.location_name(self.template)
         repositories = self.velero.own(GROUP, "BackupRepository")
         own = [
             obj for obj in repositories if value_at(obj, "spec.backupStorageLocation") == location
@@ -268,7 +260,7 @@ class BackupEvidence:
             return Recency(problem).applied_to(answer, "")
 
         logs = command("velero -n {} backup logs {}", self.velero.namespace, name_of(backup))
-        create = self._create_command
+        create = self.velero.backup_command(self.schedule)
         remedy = (
             f"read in `{logs}` why Velero skipped the volume, and correct that; then run `{create}`"
         )

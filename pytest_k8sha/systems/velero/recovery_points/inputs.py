@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.checks.restore.coverage.changes import BackupInput, data_inputs
 from pytest_k8sha.extension import name_of, value_at
-from pytest_k8sha.systems.velero.installation import GROUP
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Object
@@ -33,10 +32,9 @@ def inputs_of(velero: Installation, schedule: Object, backup: Object) -> Iterato
     for policy in filter(None, [value_at(spec, "resourcePolicy.name"), velero.global_policy]):
         yield from data_inputs(velero.objects, "ConfigMap", velero.namespace, policy)
 
-    location_name = spec.get("storageLocation") or velero.default_location
-    for location in velero.own(GROUP, "BackupStorageLocation"):
-        if name_of(location) == location_name:
-            yield BackupInput(location, harmless=_HARMLESS_IN_LOCATION)
+    location = velero.location(spec)
+    if location:
+        yield BackupInput(location, harmless=_HARMLESS_IN_LOCATION)
 
     if value_at(backup, "status.volumeSnapshotsCompleted"):
         names = spec.get("volumeSnapshotLocations")

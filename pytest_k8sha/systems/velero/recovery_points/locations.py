@@ -5,10 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.checks.restore.coverage.stores import stores_of
-from pytest_k8sha.extension import name_of, value_at
+from pytest_k8sha.extension import value_at
 from pytest_k8sha.models.backups.objects import is_redacted
 from pytest_k8sha.models.backups.tools import Store
-from pytest_k8sha.systems.velero.installation import GROUP
 
 if TYPE_CHECKING:
     from pytest_k8sha.extension import Object
@@ -19,9 +18,8 @@ _CLOUD_PROVIDERS = {"aws", "azure", "gcp"}
 
 def store_of(velero: Installation, spec: Object) -> Store:
     """Classifies the storage location of a Backup's spec, or of a Schedule's template."""
-    name = spec.get("storageLocation") or velero.default_location
-    locations = {name_of(obj): obj for obj in velero.own(GROUP, "BackupStorageLocation")}
-    settings = value_at(locations.get(name), "spec") or {}
+    name = velero.location_name(spec)
+    settings = value_at(velero.location(spec), "spec") or {}
     config = settings.get("config") or {}
     region = config.get("region") or ""
     unknown = Store("" if is_redacted(name) else f"BackupStorageLocation {velero.namespace}/{name}")

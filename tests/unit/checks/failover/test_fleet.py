@@ -19,17 +19,17 @@ from pytest_k8sha.results.problems import problems
 from tests.unit.results.test_model import result
 from tests.unit.results.test_teams import model_of
 
-ALL: list[Callable[[Judge, Overview], None]] = [
-    fleet.quick,
-    fleet.healthy,
-    fleet.ready,
-    fleet.lasting,
-    fleet.alike,
-    fleet.addressed,
-    fleet.balanced,
-    fleet_versions.current,
-    fleet_versions.fitting,
-    fleet.distinct,
+ALL: list[Callable[[Overview, Judge], None]] = [
+    fleet.check_latency,
+    fleet.check_health,
+    fleet.check_nodes,
+    fleet.check_credentials,
+    fleet.check_permissions,
+    fleet.check_load_balancers,
+    fleet.check_balance,
+    fleet_versions.check_versions,
+    fleet_versions.check_kubelets,
+    fleet.check_identity,
 ]
 
 
@@ -49,17 +49,17 @@ def make_status(name: str, **values: Any) -> ClusterStatus:
     return ClusterStatus(name, **{**base, **values})
 
 
-def verdict(judged: Callable[[Judge, Overview], None], *statuses: ClusterStatus) -> Verdict:
+def verdict(judged: Callable[[Overview, Judge], None], *statuses: ClusterStatus) -> Verdict:
     judge = Judge(rule="r", remedy="m")
     try:
-        judged(judge, Overview(list(statuses)))
+        judged(Overview(list(statuses)), judge)
     except Inconclusive as error:
         return judge.conclude(error)[0]
     return judge.conclude()[0]
 
 
-@pytest.mark.parametrize("judged", [fleet.answers, *ALL])
-def test_two_good_clusters_keep_every_promise(judged: Callable[[Judge, Overview], None]) -> None:
+@pytest.mark.parametrize("judged", [fleet.check_reachable, *ALL])
+def test_two_good_clusters_keep_every_promise(judged: Callable[[Overview, Judge], None]) -> None:
     """The control: what is well is passed."""
     assert verdict(judged, make_status("east"), make_status("west")) is Verdict.PASSED
 
@@ -67,25 +67,25 @@ def test_two_good_clusters_keep_every_promise(judged: Callable[[Judge, Overview]
 def test_a_fleet_of_one_has_its_first_page() -> None:
     """Its rights are told as well, though there is nothing to compare them with."""
     judge = Judge(rule="r", remedy="m")
-    fleet.answers(judge, Overview([make_status("east")]))
+    fleet.check_reachable(Overview([make_status("east")]), judge)
     assert judge.tables["fleet"][0]["cluster"] == "east"
     assert judge.tables["rights"] == [{"cluster": "east", "pods": "all"}]
 
 
 @pytest.mark.parametrize("judged", ALL)
 def test_a_cluster_that_was_not_seen_passes_nothing(
-    judged: Callable[[Judge, Overview], None],
+    judged: Callable[[Overview, Judge], None],
 ) -> None:
     """A cluster that says nothing leaves every promise but the first open, and is never a pass. A promise of
     two clusters applies also when one of them is silent."""
     dead = ClusterStatus("dead", failure="refused")
     assert verdict(judged, make_status("east"), make_status("west"), dead) is Verdict.INCONCLUSIVE
     assert verdict(judged, make_status("east"), dead) is Verdict.INCONCLUSIVE
-    assert verdict(fleet.answers, make_status("east"), dead) is Verdict.FAILED
+    assert verdict(fleet.check_reachable, make_status("east"), dead) is Verdict.FAILED
 
 
-@pytest.mark.parametrize("judged", [fleet.answers, *ALL])
-def test_a_fleet_of_nothing_passes_nothing(judged: Callable[[Judge, Overview], None]) -> None:
+@pytest.mark.parametrize("judged", [fleet.check_reachable, *ALL])
+def test_a_fleet_of_nothing_passes_nothing(judged: Callable[[Overview, Judge], None]) -> None:
     """Zero subjects never pass."""
     assert verdict(judged) is not Verdict.PASSED
 
@@ -93,21 +93,21 @@ def test_a_fleet_of_nothing_passes_nothing(judged: Callable[[Judge, Overview], N
 @pytest.mark.parametrize(
     ("judged", "values"),
     [
-        (fleet.quick, {"latency": (SLOW * 1.01,) * 3}),
-        (fleet.ready, {"nodes": {"n1": True, "n2": False}}),
-        (fleet.lasting, {"credentials_expiry": 1.0}),
-        (fleet.alike, {"rights": {"list pods": False}}),
-        (fleet.addressed, {"pending_balancers": ("shop/web",)}),
-        (fleet.balanced, {"share": {"cpu": 0.41 + IMBALANCE, "memory": 0.4}}),
-        (fleet_versions.current, {"emulates": "v1.34"}),
-        (fleet_versions.fitting, {"kubelets": {"v1.32.9": 1}}),
-        (fleet_versions.fitting, {"kubelets": {"v1.37.0": 1, "": 1}}),
-        (fleet.distinct, {"uid": "uid-east"}),
-        (fleet.healthy, {"failing": ("readyz: etcd",)}),
+        (fleet.check_latency, {"latency": (SLOW * 1.01,) * 3}),
+        (fleet.check_nodes, {"nodes": {"n1": True, "n2": False}}),
+        (fleet.check_credentials, {"credentials_expiry": 1.0}),
+        (fleet.check_permissions, {"rights": {"list pods": False}}),
+        (fleet.check_load_balancers, {"pending_balancers": ("shop/web",)}),
+        (fleet.check_balance, {"share": {"cpu": 0.41 + IMBALANCE, "memory": 0.4}}),
+        (fleet_versions.check_versions, {"emulates": "v1.34"}),
+        (fleet_versions.check_kubelets, {"kubelets": {"v1.32.9": 1}}),
+        (fleet_versions.check_kubelets, {"kubelets": {"v1.37.0": 1, "": 1}}),
+        (fleet.check_identity, {"uid": "uid-east"}),
+        (fleet.check_health, {"failing": ("readyz: etcd",)}),
     ],
 )
 def test_each_breach_fails(
-    judged: Callable[[Judge, Overview], None], values: dict[str, Any]
+    judged: Callable[[Overview, Judge], None], values: dict[str, Any]
 ) -> None:
     """What lies just past its limit is failed."""
     assert verdict(judged, make_status("east"), make_status("west", **values)) is Verdict.FAILED
@@ -116,15 +116,15 @@ def test_each_breach_fails(
 @pytest.mark.parametrize(
     ("judged", "part"),
     [
-        (fleet.quick, "version and latency"),
-        (fleet.healthy, "health"),
-        (fleet.ready, "nodes and resources"),
-        (fleet.alike, "rights"),
-        (fleet.addressed, "load balancers"),
-        (fleet.distinct, "identity"),
+        (fleet.check_latency, "version and latency"),
+        (fleet.check_health, "health"),
+        (fleet.check_nodes, "nodes and resources"),
+        (fleet.check_permissions, "rights"),
+        (fleet.check_load_balancers, "load balancers"),
+        (fleet.check_identity, "identity"),
     ],
 )
-def test_what_may_not_be_read_is_open(judged: Callable[[Judge, Overview], None], part: str) -> None:
+def test_what_may_not_be_read_is_open(judged: Callable[[Overview, Judge], None], part: str) -> None:
     """A refused read is neither well nor a breach."""
     assert (
         verdict(
@@ -140,14 +140,14 @@ def test_what_may_not_be_read_is_open(judged: Callable[[Judge, Overview], None],
 @pytest.mark.parametrize(
     ("judged", "values"),
     [
-        (fleet_versions.current, {"version": "unknown"}),
-        (fleet_versions.fitting, {"version": "unknown"}),
-        (fleet_versions.fitting, {"kubelets": {"v1.36.3": 2, "": 1}}),
-        (fleet.balanced, {"share": {"cpu": 0.4}}),
+        (fleet_versions.check_versions, {"version": "unknown"}),
+        (fleet_versions.check_kubelets, {"version": "unknown"}),
+        (fleet_versions.check_kubelets, {"kubelets": {"v1.36.3": 2, "": 1}}),
+        (fleet.check_balance, {"share": {"cpu": 0.4}}),
     ],
 )
 def test_a_cluster_that_tells_nothing_is_open(
-    judged: Callable[[Judge, Overview], None], values: dict[str, Any]
+    judged: Callable[[Overview, Judge], None], values: dict[str, Any]
 ) -> None:
     """The others are compared, which says nothing of it."""
     assert (
@@ -159,13 +159,13 @@ def test_a_cluster_that_tells_nothing_is_open(
 @pytest.mark.parametrize(
     ("judged", "part", "values"),
     [
-        (fleet.healthy, "health", {"failing": ("readyz: etcd",)}),
-        (fleet.ready, "nodes and resources", {"nodes": {"n1": False}}),
-        (fleet_versions.fitting, "nodes and resources", {"kubelets": {"v1.37.0": 1}}),
+        (fleet.check_health, "health", {"failing": ("readyz: etcd",)}),
+        (fleet.check_nodes, "nodes and resources", {"nodes": {"n1": False}}),
+        (fleet_versions.check_kubelets, "nodes and resources", {"kubelets": {"v1.37.0": 1}}),
     ],
 )
 def test_what_is_known_to_be_wrong_is_not_open(
-    judged: Callable[[Judge, Overview], None], part: str, values: dict[str, Any]
+    judged: Callable[[Overview, Judge], None], part: str, values: dict[str, Any]
 ) -> None:
     """The rest of that part may not be read, which excuses nothing."""
     assert (
@@ -181,9 +181,9 @@ def test_what_is_known_to_be_wrong_is_not_open(
 def test_each_service_without_an_address_is_a_problem_of_its_team() -> None:
     """An earlier finding that listed both Services covers each."""
     judge = Judge()
-    fleet.addressed(
-        judge,
+    fleet.check_load_balancers(
         Overview([make_status("east", balancers=3, pending_balancers=("lake/api", "pay/web"))]),
+        judge,
     )
     findings = [finding.as_dict() for finding in judge.findings]
     model = model_of(result("failed", "FLT-LBS-001", findings=findings))
@@ -222,7 +222,7 @@ def test_the_remedy_is_about_the_first_component_that_fails(
     """``/readyz`` passes while the scheduler or a system workload is down, so it shows nothing about them."""
     judge = Judge(rule="r", remedy="m")
 
-    fleet.healthy(judge, Overview([make_status("east", failing=failing)]))
+    fleet.check_health(Overview([make_status("east", failing=failing)]), judge)
 
     (finding,) = judge.findings
     named = [name for name in ("kube-scheduler", "coredns", "etcd") if name in finding.remedy]
@@ -235,6 +235,6 @@ def test_a_failed_check_of_the_api_server_is_requested_alone(name: str) -> None:
     """Only the path of a single check responds with the reason."""
     judge = Judge(rule="r", remedy="m")
 
-    fleet.healthy(judge, Overview([make_status("east", failing=(f"readyz: {name}",))]))
+    fleet.check_health(Overview([make_status("east", failing=(f"readyz: {name}",))]), judge)
 
     assert f"`kubectl get --raw /readyz/{name}`" in judge.findings[0].remedy

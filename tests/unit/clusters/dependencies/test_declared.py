@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.clusters.dependencies.declared import declared_edges
+from pytest_k8sha.clusters.dependencies.declared import map_of
 from pytest_k8sha.clusters.dependencies.edges import Edge
 from tests.unit.dependency_sample import config_map, deployment, ingress, service
 
@@ -25,10 +25,13 @@ SERVICES = [
 ]
 
 
+def edges_of(objects: list[dict[str, Any]]) -> list[Edge]:
+    return list(map_of(objects).edges)
+
+
 def targets(*objects: dict[str, Any]) -> set[str]:
     return {
-        f"{e.target.removeprefix('Service ')}:{e.port}"
-        for e in declared_edges([*SERVICES, *objects])
+        f"{e.target.removeprefix('Service ')}:{e.port}" for e in edges_of([*SERVICES, *objects])
     }
 
 
@@ -167,7 +170,7 @@ def test_variables_come_from_config_maps_and_from_each_other() -> None:
     env = config_map(
         "shop/env", {"CACHE": "redis", "MAIL_HOST": "smtp.example.com", "MAIL_PORT": "587"}
     )
-    assert declared_edges([*SERVICES, api, other, env]) == [
+    assert edges_of([*SERVICES, api, other, env]) == [
         Edge("Deployment shop/api", "Service data/mongo", 27017, "environment", "STORE_HOST"),
         Edge("Deployment shop/api", "Service shop/db", 5432, "environment", "DB"),
         Edge("Deployment shop/api", "Service shop/redis", 6379, "arguments", "container app"),
@@ -232,7 +235,7 @@ def test_only_the_mounted_keys_count() -> None:
     api = deployment("shop/api", mounts="files")
     api["spec"]["template"]["spec"]["containers"][0]["volumeMounts"][0]["subPath"] = "a.conf"
     files = config_map("shop/files", {"a.conf": "host: db", "b.conf": "host: redis"})
-    assert declared_edges([*SERVICES, api, files]) == [
+    assert edges_of([*SERVICES, api, files]) == [
         Edge("Deployment shop/api", "Service shop/db", 5432, "configmap", "files/a.conf")
     ]
 
@@ -245,9 +248,7 @@ def test_routes_lead_to_services_and_a_workload_does_not_call_its_public_name() 
     route = {"apiVersion": "gateway.networking.k8s.io/v1", "kind": "TCPRoute", "spec": {"rules": [{"backendRefs": backends}]}}  # fmt: skip
     route["metadata"] = {"name": "events", "namespace": "shop"}
     api = deployment("shop/api", {"BASE_URL": "https://shop.example.com"})
-    assert declared_edges(
-        [*SERVICES, api, ingress("shop/web", "shop.example.com", "api"), route]
-    ) == [
+    assert edges_of([*SERVICES, api, ingress("shop/web", "shop.example.com", "api"), route]) == [
         Edge("Ingress shop/web", "Service shop/api", 80, "route", "shop.example.com"),
         Edge("TCPRoute shop/events", "Service data/kafka", 9093, "route"),
     ]
@@ -264,7 +265,7 @@ def test_the_pods_of_an_operator_call_in_the_name_of_their_owner() -> None:
         owned("Pod", "web-1-a", "ReplicaSet", "web-1"),
         owned("ReplicaSet", "web-1", "Rollout", "web"),
     ]
-    assert [edge.caller for edge in declared_edges([*SERVICES, *objects])] == ["Rollout shop/web"]
+    assert [edge.caller for edge in edges_of([*SERVICES, *objects])] == ["Rollout shop/web"]
 
 
 @pytest.mark.parametrize(

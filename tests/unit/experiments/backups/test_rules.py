@@ -354,7 +354,7 @@ class TestDryRun:
         saved = [manifest("Deployment", "web", "shop", api="apps/v1")]
         inspection = inspection_of(folder, saved, live=saved if exists else [])
         judge = Judge()
-        manifests.accepted(judge, fake_cluster(reject), inspection)
+        manifests.check_accepted(fake_cluster(reject), inspection, judge)
         return judge.conclude()[0]
 
     @pytest.mark.parametrize(
@@ -389,7 +389,7 @@ class TestChecksOfABackup:
         "run_check",
         [
             lambda inspection: manifests.readable(Judge(), inspection, ManifestsPlan()),
-            lambda inspection: manifests.complete(Judge(), inspection),
+            lambda inspection: manifests.check_complete(inspection, Judge()),
             lambda inspection: manifests.current(Judge(), None, inspection, ManifestsPlan()),
             lambda _: etcd.check_snapshot_age(None, None, RestorePlan(), Judge()),
         ],
@@ -416,7 +416,7 @@ class TestChecksOfABackup:
         ]
         judge = Judge()
 
-        manifests.complete(judge, inspection_of(tmp_path, saved, live, started=BACKUP_TIME))
+        manifests.check_complete(inspection_of(tmp_path, saved, live, started=BACKUP_TIME), judge)
 
         assert detection.codes(judge) == ["missing-object"]
         assert verdicts_by_name(judge) == {

@@ -427,7 +427,7 @@ def test_what_is_kept_is_read_where_it_is_written(
     monkeypatch.setattr(square.server, "answer", answers)
     square.losses["east"] = Losing(lambda: town.switch("west"), lambda: None)
     judge = Judge()
-    service_failover.data_kept(judge, scenarios.lose(square, cluster_faults.PATH))
+    service_failover.check_failback(scenarios.lose(square, cluster_faults.PATH), judge)
     verdict, reason = judge.conclude()
     assert verdict is wanted, reason
     assert "what was written meanwhile" in {

@@ -248,7 +248,10 @@ class TestDataAfterThePrimaryReturns:
     def test_an_automatic_failback_must_keep_the_writes_of_the_standby(self, lost, expected):
         trial = make_trial(FAILOVER_AND_BACK, late=BOTH_PROBED, lost=lost)
 
-        assert verdict(evaluate(service_failover.data_kept, trial)) is expected
+        judge = Judge()
+        service_failover.check_failback(trial, judge)
+
+        assert verdict(judge) is expected
 
 
 def test_a_rejected_write_counts_as_a_response_but_a_failed_connection_does_not(tmp_path):

@@ -391,8 +391,8 @@ def test_a_name_leads_to_its_addresses_alone(lead: dict[str, Any], verdict: Verd
     """A name server that gives no answer says nothing of the name."""
     judge = Judge()
     service = ServicePlan(url="https://a.example/", addresses=["10.0.0.1"])
-    service_dns.judge_leads(
-        judge, Overview([]), [service_dns.ResolvedName(service, "a.example", "east", **lead)]
+    service_dns.check_dns(
+        Overview([]), [service_dns.ResolvedName(service, "a.example", "east", **lead)], judge
     )
     assert judge.conclude()[0] is verdict
 
@@ -433,7 +433,7 @@ def test_every_address_of_a_name_counts(v4: list[str], code: str, verdict: Verdi
             Plan.model_validate({"resolvers": resolvers, "services": [service]})
         )
     judge = Judge()
-    service_dns.judge_leads(judge, Overview([]), leads)
+    service_dns.check_dns(Overview([]), leads, judge)
     assert judge.conclude()[0] is verdict, judge.findings
     open_ = [one.problem for one in endpoints._service_endpoints(leads) if one.order is None]
     assert bool(open_) is (verdict is Verdict.INCONCLUSIVE), open_
@@ -474,17 +474,17 @@ def test_an_address_that_two_clusters_have_tells_nothing(
         seen = Overview(
             [ClusterStatus(name) for name in order], clusters={name: name for name in order}
         )  # type: ignore[misc]
-        service_dns.judge_leads(judge, seen, [lead])
+        service_dns.check_dns(seen, [lead], judge)
         assert judge.conclude()[0] is verdict, judge.findings
 
 
 def test_an_address_that_is_nobodys_is_open() -> None:
     """Where the plan does not say whose address it should be, that there is one proves nothing."""
     judge, service = Judge(), ServicePlan(url="https://a.example/")
-    service_dns.judge_leads(
-        judge,
+    service_dns.check_dns(
         Overview([]),
         [service_dns.ResolvedName(service, "a.example", "east", addresses=("10.0.0.1",))],
+        judge,
     )
     assert judge.conclude()[0] is Verdict.INCONCLUSIVE
 
@@ -492,7 +492,7 @@ def test_an_address_that_is_nobodys_is_open() -> None:
 def test_without_names_nothing_is_judged() -> None:
     """A plan that declares nothing is no proof."""
     with pytest.raises(NotEvaluated):
-        service_dns.judge_leads(Judge(), Overview([]), service_dns.resolve_services(Plan()))
+        service_dns.check_dns(Overview([]), service_dns.resolve_services(Plan()), Judge())
 
 
 def test_one_cluster_that_nothing_reached_leaves_exactness_open() -> None:

@@ -160,7 +160,7 @@ def test_a_ready_node_needs_a_recent_heartbeat_in_its_status_or_its_lease(
     }
     judge = Judge()
 
-    fleet.ready(judge, Overview([seen(tmp_path, answers)]))
+    fleet.check_nodes(Overview([seen(tmp_path, answers)]), judge)
 
     assert judge.conclude()[0] == expected
 

@@ -13,7 +13,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from pytest_k8sha.checks.failover.fleet_drift import without_drift
+from pytest_k8sha.checks.failover.fleet_drift import check_drift
 from pytest_k8sha.clusters.kube.discovery import Discovery
 from pytest_k8sha.core.errors import Inconclusive, TransportError, UsageError
 from pytest_k8sha.core.model import Verdict
@@ -194,8 +194,8 @@ def test_only_the_systems_own_namespaces_are_left_out() -> None:
     plan = Plan.model_validate({"sets": [{"name": "all", "kinds": ["apps/v1/Deployment"]}]})
     for replicas, verdict in ((2, Verdict.PASSED), (3, Verdict.FAILED)):
         judge, clusters = Judge(), {"east": cluster("east", 2), "west": cluster("west", replicas)}
-        without_drift(
-            judge, Overview([ClusterStatus("east"), ClusterStatus("west")], clusters=clusters), plan
+        check_drift(
+            Overview([ClusterStatus("east"), ClusterStatus("west")], clusters=clusters), plan, judge
         )
         assert judge.conclude()[0] is verdict, judge.findings
         assert judge.findings[0].seen == "1 objects"

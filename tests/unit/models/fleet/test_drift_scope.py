@@ -8,7 +8,7 @@ from contextlib import nullcontext
 import pytest
 from click.testing import CliRunner
 
-from pytest_k8sha.checks.failover.fleet_drift import without_drift
+from pytest_k8sha.checks.failover.fleet_drift import check_drift
 from pytest_k8sha.cli.production import fleet
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
@@ -52,7 +52,7 @@ def test_the_check_passes_and_names_what_its_set_lacks():
     judge = Judge()
     plan = Plan.model_validate({"sets": [{"name": "ledger", "kinds": ["v1/ConfigMap"]}]})
 
-    without_drift(judge, Overview(list(map(ClusterStatus, CLUSTERS)), clusters=CLUSTERS), plan)
+    check_drift(Overview(list(map(ClusterStatus, CLUSTERS)), clusters=CLUSTERS), plan, judge)
 
     verdict, reason = judge.conclude()
     assert verdict is Verdict.PASSED

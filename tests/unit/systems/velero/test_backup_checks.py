@@ -181,7 +181,7 @@ def test_hooks(backup: Stored, verdict: Verdict) -> None:
     the backup that is for no pod. What a pod declares itself takes the place of the backup's. Of two with one name
     Velero tells what became of the first."""
     judge = Judge()
-    hooks.judge_backup_hooks(judge, backup)
+    hooks.check_backup_hooks(backup, judge)
     assert judge.conclude()[0] is verdict
 
 
@@ -189,14 +189,14 @@ def test_a_backup_that_does_not_tell_of_hooks_leaves_them_open() -> None:
     """As those of old versions of Velero, and those that failed at once."""
     backup, judge = stored(pod(pre="a")), Judge()
     del backup.about["status"]["hookStatus"]
-    hooks.judge_backup_hooks(judge, backup)
+    hooks.check_backup_hooks(backup, judge)
     assert judge.conclude()[0] is Verdict.INCONCLUSIVE
 
 
 def test_without_hooks_there_is_nothing_to_say() -> None:
     """No hook is no hook that ran."""
     with pytest.raises(NotEvaluated):
-        hooks.judge_backup_hooks(Judge(), stored(pod()))
+        hooks.check_backup_hooks(stored(pod()), Judge())
 
 
 def keep(
@@ -304,8 +304,8 @@ def test_a_cut_archive_is_no_backup(tmp_path: Path) -> None:
     assert detection.failures(judge) == [("backup shop-1", "unreadable-backup")]
     assert "shop-1.tar.gz" in judge.conclude()[1]
     for look in (
-        lambda: hooks.judge_backup_hooks(Judge(), found),
-        lambda: volumes.judge_volume_data(Judge(), found, wanted),
+        lambda: hooks.check_backup_hooks(found, Judge()),
+        lambda: volumes.check_volume_data(found, wanted, Judge()),
     ):
         with pytest.raises(Inconclusive, match="cannot be read"):
             look()
@@ -404,7 +404,7 @@ def test_ages_count_on_the_clock_of_velero(
     )
     for look in (
         lambda j: velero.sound(j, cluster, backup, wanted()),
-        lambda j: velero.scheduled(j, cluster, wanted()),
+        lambda j: velero.check_schedules(cluster, wanted(), j),
     ):
         judge = Judge()
         look(judge)
@@ -447,7 +447,7 @@ def test_a_schedule_needs_backups_of_its_own_with_the_namespace(
         resource=lambda _, kind: SimpleNamespace(list=lambda *_: there[kind]),
     )
     judge = Judge()
-    velero.scheduled(judge, cluster, wanted())
+    velero.check_schedules(cluster, wanted(), judge)
     assert detection.failures(judge) == ([("namespace shop", code)] if code else [])
 
 
@@ -458,7 +458,7 @@ def test_a_schedule_without_a_spec_backs_up_nothing():
     )
     judge = Judge()
 
-    velero.scheduled(judge, cluster, wanted())
+    velero.check_schedules(cluster, wanted(), judge)
 
     assert detection.failures(judge) == [("namespace shop", "no-schedule")]
 

@@ -203,7 +203,7 @@ def test_a_velero_backup_without_volume_info_is_inconclusive(tmp_path: Path) -> 
     claim = {"apiVersion": "v1", **obj("PersistentVolumeClaim", "data", volumeName="disk")}
     for has_file, verdict in ((False, Verdict.INCONCLUSIVE), (True, Verdict.FAILED)):
         judge = Judge()
-        volumes.judge_volume_data(judge, replace(stored(claim), has_volume_info=has_file), wanted())
+        volumes.check_volume_data(replace(stored(claim), has_volume_info=has_file), wanted(), judge)
         assert judge.conclude()[0] is verdict
 
 

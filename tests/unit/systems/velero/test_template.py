@@ -88,7 +88,7 @@ def said(monkeypatch: pytest.MonkeyPatch) -> Any:
             velero.backups, "inventory", lambda _: ({Key.of(o): o for o in objects}, unlisted)
         )
         judge = Judge()
-        velero.scheduled(judge, cluster, wanted(**given))
+        velero.check_schedules(cluster, wanted(**given), judge)
         failed = [finding for finding in judge.findings if finding.verdict == "failed"]
         causes = {f.subject: " ".join([f.code, *re.findall(r"\w+ shop/o", f.seen)]) for f in failed}
         return {finding.subject: finding.seen for finding in judge.findings} | causes

@@ -219,7 +219,7 @@ def test_what_was_saved_of_a_volume(entry: dict[str, Any] | None, verdict: Verdi
         {"store": {"name": "s", "bucket": "b"}, "namespaces": ["shop"]}
     )
     judge = Judge()
-    volumes.judge_volume_data(judge, backup, given)
+    volumes.check_volume_data(backup, given, judge)
     assert judge.conclude()[0] is verdict
 
 
@@ -229,7 +229,7 @@ def test_a_skipped_volume_needs_a_new_backup() -> None:
     backup.volumes = [{"pvcNamespace": "shop", "pvcName": "mysql-0", "skipped": True}]
     judge = Judge()
 
-    volumes.judge_volume_data(judge, backup, wanted(namespaces=["shop"]))
+    volumes.check_volume_data(backup, wanted(namespaces=["shop"]), judge)
 
     (failure,) = [finding for finding in judge.findings if finding.is_failed]
     assert "resource policy" in failure.remedy
@@ -273,7 +273,7 @@ def test_the_remedy_names_what_keeps_file_system_backup_from_a_volume(objects, m
     backup.volumes = [{"pvcNamespace": "shop", "pvcName": "mysql-0", **entry}]
     judge = Judge()
 
-    volumes.judge_volume_data(judge, backup, wanted(namespaces=["shop"]))
+    volumes.check_volume_data(backup, wanted(namespaces=["shop"]), judge)
 
     (failure,) = [finding for finding in judge.findings if finding.is_failed]
     known = {
@@ -434,7 +434,7 @@ def test_a_namespace_that_the_backup_lacks_is_not_passed(
     looks = (
         lambda judge, given: velero_restore.restores(judge, cluster, backup, given),
         lambda judge, given: velero_restore.moves(judge, cluster, backup, given, tmp_path, None),
-        lambda judge, given: volumes.judge_volume_data(judge, backup, given),
+        lambda judge, given: volumes.check_volume_data(backup, given, judge),
     )
     for number, look in enumerate(looks):
         for namespaces, verdict in (
@@ -446,7 +446,7 @@ def test_a_namespace_that_the_backup_lacks_is_not_passed(
             assert judge.conclude()[0] is verdict, (number, judge.findings)
     # Nor is it said that there is no volume, where nobody knows.
     judge = Judge()
-    volumes.judge_volume_data(judge, stored(CLAIM), wanted(namespaces=["shop", "crm"]))
+    volumes.check_volume_data(stored(CLAIM), wanted(namespaces=["shop", "crm"]), judge)
     assert judge.conclude()[0] is Verdict.INCONCLUSIVE
 
 
