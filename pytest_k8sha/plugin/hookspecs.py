@@ -25,7 +25,7 @@ def pytest_k8sha_providers(config: pytest.Config) -> Sequence[Provider]:  # type
 
 @pytest.hookspec
 def pytest_k8sha_tenancy_models(config: pytest.Config) -> Sequence[TenancyModel]:  # type: ignore[empty-body]
-    """Return additional tenancy models (see `TenancyModel`)."""
+    """Return additional tenancy models (see `pytest_k8sha.models.tenants.tenant.TenancyModel`)."""
 
 
 @pytest.hookspec

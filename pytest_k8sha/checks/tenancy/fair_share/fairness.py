@@ -15,7 +15,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass, field
-from math import ceil
 from threading import Barrier, BrokenBarrierError
 from typing import TYPE_CHECKING, Any
 
@@ -35,6 +34,7 @@ from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated, TransportError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.verdicts.judge import Judge, about
+from pytest_k8sha.experiments.probes.windows import quantile
 from pytest_k8sha.models.rbac.writers import permitted
 from pytest_k8sha.models.tenants.subjects import about_persona
 
@@ -393,9 +393,7 @@ def _send(
 def p99(samples: Sequence[Sample]) -> float:
     """Returns the nearest-rank 99th percentile, or infinity without samples."""
     ordered = sorted(sample.latency for sample in samples)
-    if not ordered:
-        return float("inf")
-    return ordered[ceil(len(ordered) * 99 / 100) - 1]
+    return quantile(ordered, 0.99) if ordered else float("inf")
 
 
 def _flows_of(levels: Levels, samples: Iterable[Sample]) -> list[Flow]:

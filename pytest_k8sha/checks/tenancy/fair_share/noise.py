@@ -30,6 +30,7 @@ from pytest_k8sha.experiments.connections.probing.probe_pods import (
     usable_node_names,
 )
 from pytest_k8sha.experiments.probes.cpu_usage import Meter, meter
+from pytest_k8sha.experiments.probes.windows import quantile
 from pytest_k8sha.models.tenants.subjects import about_tenant
 
 if TYPE_CHECKING:
@@ -82,10 +83,7 @@ class RequestSeries:
     def p99(self) -> float:
         """The nearest-rank 99th percentile of those that were answered, in seconds; infinite without any."""
         answered = sorted(latency for latency in self.latencies if latency is not None)
-        if not answered:
-            return float("inf")
-        rank = (len(answered) * 99 + 99) // 100  # 99 % of them, rounded up
-        return answered[rank - 1]
+        return quantile(answered, 0.99) if answered else float("inf")
 
     def keeps(self, slo: float) -> bool:
         """Returns whether no request was lost, and the 99th percentile is at most ``slo`` seconds."""

@@ -178,7 +178,7 @@ def _roles_to_review(
     """Returns all roles of each subject, except for cluster administrators.
 
     An administrator may be an operator who also works in a tenant. As a persona, it would fail nearly every check. As a
-    member, it makes TEN-ACC-010 inconclusive.
+    member, it leaves the check of the members inconclusive.
     """
     roles = bound_personas.roles_by_subject(bound, bound)
     for subject, names in bound.get("", {}).items():
@@ -206,7 +206,7 @@ def read(
         cluster_bindings = cluster.snapshot.current(API_VERSION, "ClusterRoleBinding")
         cluster_roles = cluster.snapshot.current(API_VERSION, "ClusterRole")
     except K8shaError:
-        # TEN-ACC-010 needs these lists to judge the members, and reports the error.
+        # The check of the members needs these lists too, and reports the error.
         return propose(namespaces, bindings, label, platform)
 
     admin_roles = {name_of(role) for role in cluster_roles if allows_everything(role)}
