@@ -1,4 +1,4 @@
-"""Stores that the ledger writes to: Kubernetes objects, a file in a pod, and an HTTP service.
+"""Stores that the ledger writes to (ConfigMaps, a file in a pod, an HTTP service), and the type of an SQL client.
 
 An outcome is *fail* only if the write is known not to have happened. Anything uncertain, such as a timeout or a 5xx
 after the request was sent, is *info*.
