@@ -123,14 +123,19 @@ class RehearsedPatch:
         }
 
     def __str__(self) -> str:
-        return ": ".join(filter(None, [_PATCH_LABELS[self.verdict], self.text]))
+        state = PATCH_STATES[self.verdict]
+        if self.verdict is Verdict.FAILED:
+            state += ", because it failed"
+        if self.verdict is not Verdict.NOT_EVALUATED:
+            state += " on a copy"
+        return ": ".join(filter(None, [state, self.text]))
 
 
-_PATCH_LABELS = {
-    Verdict.PASSED: "rehearsed on a copy",
-    Verdict.INCONCLUSIVE: "partly rehearsed on a copy",
-    Verdict.FAILED: "withheld, because it failed on a copy",
+PATCH_STATES = {
+    Verdict.PASSED: "rehearsed",
+    Verdict.INCONCLUSIVE: "partly rehearsed",
     Verdict.NOT_EVALUATED: "not rehearsed",
+    Verdict.FAILED: "withheld",
 }
 
 

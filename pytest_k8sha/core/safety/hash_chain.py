@@ -393,11 +393,16 @@ def read(path: Path) -> RecordFile:
 
 def damage_warning(path: Path, problems: Sequence[object]) -> str:
     """The warning of a command that goes on with a damaged record. ``problems`` must not be empty."""
-    omitted = f"; and {len(problems) - 3:,} more" if problems[3:] else ""
     return (
-        f"warning: {path} is damaged, so results may be missing or wrong: {'; '.join(map(str, problems[:3]))}{omitted}"
+        f"warning: {path} is damaged, so results may be missing or wrong: {first_problems(problems)}"
         f" (details: {commands.command('k8sha verify {}', path)})"
     )
+
+
+def first_problems(problems: Sequence[object]) -> str:
+    """Names the first three problems of a record, and counts the others."""
+    omitted = f"; and {len(problems) - 3:,} more" if problems[3:] else ""
+    return "; ".join(map(str, problems[:3])) + omitted
 
 
 def files(path: Path) -> list[Path]:

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.safety.hash_chain import first_problems
 from pytest_k8sha.core.text import plural
 from pytest_k8sha.results.labels import cut, listed
 
@@ -13,7 +14,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.results.exceptions import Exceptions
     from pytest_k8sha.results.html.fleet import FleetView
     from pytest_k8sha.results.model import ReportModel
-    from pytest_k8sha.results.run_view import Digest, RunView
+    from pytest_k8sha.results.run_view import RunView
 
 
 class Banner(NamedTuple):
@@ -36,7 +37,8 @@ def about_record(model: ReportModel) -> Iterator[Banner]:
         yield Banner("info", "", text, ("record", "Runs"))
 
     if not model.verified:
-        damage = " ".join(_damage(digest) for digest in model.digests if not digest.verified)
+        damaged = [digest for digest in model.digests if not digest.verified]
+        damage = " ".join(f"{d.path.name}: {first_problems(d.problems)}." for d in damaged)
         text = f"Do not use this report as evidence. {damage}"
         yield Banner("bad", "The record was changed after it was written.", text, is_alert=True)
 
@@ -87,11 +89,6 @@ def about_results(
     if model.teardowns:
         lead = f"{plural(len(model.teardowns), 'item')} could not be removed"
         yield Banner("warning", lead, "after the run.", ("teardown", "Left behind"))
-
-
-def _damage(digest: Digest) -> str:
-    rest = f"; and {len(digest.problems) - 3} more" if digest.problems[3:] else ""
-    return f"{digest.path.name}: {'; '.join(digest.problems[:3])}{rest}."
 
 
 def _named(runs: list[RunView], model: ReportModel) -> str:

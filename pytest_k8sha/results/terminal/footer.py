@@ -11,8 +11,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.text import plural
+from pytest_k8sha.results.model import PATCH_STATES
 from pytest_k8sha.results.not_checked import gaps, prerequisites
 from pytest_k8sha.results.terminal.screen import cut, rows
 
@@ -23,13 +23,6 @@ if TYPE_CHECKING:
 FOOTER_ROWS = 4
 NEEDS = 4
 """The most prerequisites that the footer names."""
-
-_PATCHES = {
-    Verdict.PASSED: "rehearsed",
-    Verdict.INCONCLUSIVE: "partly rehearsed",
-    Verdict.NOT_EVALUATED: "not rehearsed",
-    Verdict.FAILED: "withheld",
-}
 
 
 @dataclass(frozen=True)
@@ -106,7 +99,9 @@ class Footer:
             return []
 
         states = ", ".join(
-            f"{counts[verdict]:,} {label}" for verdict, label in _PATCHES.items() if counts[verdict]
+            f"{counts[verdict]:,} {label}"
+            for verdict, label in PATCH_STATES.items()
+            if counts[verdict]
         )
         # Each entry has the command for its own patch, so the shorter wording can do without one.
         with_command = f"patches ({states}): k8sha fix{self.arguments}"

@@ -9,6 +9,7 @@ from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.text import one_line, plural
 from pytest_k8sha.results.fixes.fix_text import replay_line, unresolved
+from pytest_k8sha.results.model import PATCH_STATES
 from pytest_k8sha.results.terminal.screen import cut, wrap
 
 if TYPE_CHECKING:
@@ -81,8 +82,9 @@ def _problem_line(problem: Problem) -> str:
 
 def _patch_state(problem: Problem) -> str:
     """Returns the label of a problem's patch, such as ``rehearsed partial patch``. Empty if it has no patch."""
-    if problem.rehearsal.verdict is Verdict.FAILED:
-        return "patch withheld"
+    verdict = problem.rehearsal.verdict
+    if verdict is Verdict.FAILED:
+        return f"patch {PATCH_STATES[verdict]}"
 
     patch = ""
     if unresolved(problem):
@@ -90,8 +92,4 @@ def _patch_state(problem: Problem) -> str:
     elif problem.fix:
         patch = "patch"
 
-    if problem.rehearsal.verdict is Verdict.PASSED:
-        return f"rehearsed {patch}"
-    if problem.rehearsal.verdict is Verdict.INCONCLUSIVE:
-        return f"partly rehearsed {patch}"
-    return patch
+    return patch if verdict is Verdict.NOT_EVALUATED else f"{PATCH_STATES[verdict]} {patch}"
