@@ -5,13 +5,13 @@ from __future__ import annotations
 import socket
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from ipaddress import ip_address
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.core.network.addresses import is_ip_address
 from pytest_k8sha.experiments.probes.one_shot import ask
 from pytest_k8sha.experiments.probes.sample import RequestOutcome
 from pytest_k8sha.experiments.probes.target import Target
@@ -74,7 +74,7 @@ def resolve_services(plan: Plan) -> list[ResolvedName]:
     targets = []
     for service in plan.services:
         host = str(service.target.describe()["host"])
-        if _is_address(host):
+        if is_ip_address(host):
             resolved_names.append(ResolvedName(service, host, "", (host,)))
         elif plan.resolvers:
             for resolver, server in plan.resolvers.items():
@@ -135,14 +135,6 @@ def _resolve(host: str) -> tuple[str, ...]:
     """Resolves a name with this machine's resolver. Raises ``socket.gaierror``."""
     answers = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
     return tuple(dict.fromkeys(str(answer[4][0]) for answer in answers))
-
-
-def _is_address(host: str) -> bool:
-    try:
-        ip_address(host)
-    except ValueError:
-        return False
-    return True
 
 
 def addresses(cluster: ConnectedCluster, reference: str) -> set[str]:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ipaddress
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field
@@ -19,6 +18,7 @@ from pytest_k8sha.core.kubernetes.image_names import program_of
 from pytest_k8sha.core.kubernetes.objects import annotations_of, name_of, value_at
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.core.network.addresses import is_ip_address
 from pytest_k8sha.models.backups.objects import is_redacted
 
 if TYPE_CHECKING:
@@ -217,11 +217,3 @@ def _is_object_store(pod: Object) -> bool:
     # All daemons of Ceph have one image, so its gateway is known by the container's name.
     containers = pod["spec"].get("containers") or ()
     return any(OBJECT_STORE.search(program_of(c)) or c.get("name") == "rgw" for c in containers)
-
-
-def is_ip_address(host: str) -> bool:
-    try:
-        ipaddress.ip_address(host)
-    except ValueError:
-        return False
-    return True

@@ -7,11 +7,11 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.restore.coverage.hosts import is_ip_address
 from pytest_k8sha.clusters.dependencies.graph import DependencyMap, parts_of
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.core.network.addresses import is_ip_address
 from pytest_k8sha.models.backups.tools import THEN_BACK_UP, Coverage, State, Survives
 from pytest_k8sha.models.network.calls.decisions import Decisions
 from pytest_k8sha.models.network.calls.findings import has_own_resolver, judge_configured_calls

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from functools import cached_property, partial
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.checks.restore.coverage.hosts import CLOUD_STORAGE, Hosts, is_ip_address
+from pytest_k8sha.checks.restore.coverage.hosts import CLOUD_STORAGE, Hosts
 from pytest_k8sha.checks.restore.coverage.stores import host_and_port
 from pytest_k8sha.checks.restore.rebuild.egress import ANYWHERE, Destination, Egress
 from pytest_k8sha.clusters.dependencies.addresses import Address
@@ -14,6 +14,7 @@ from pytest_k8sha.clusters.dependencies.services import Services, split_cluster_
 from pytest_k8sha.clusters.providers.twin import origin
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.kubernetes.endpoints import endpoints_in, slices_of
+from pytest_k8sha.core.network.addresses import is_ip_address
 from pytest_k8sha.models.backups.objects import is_redacted
 from pytest_k8sha.models.network.calls.network import Network
 
