@@ -486,7 +486,7 @@ def test_a_counted_budget_decides_as_the_eviction_api_does(sweep, case, monkeypa
     spec = budget["spec"]
     allowed = spec.get("maxUnavailable") or app(expected).before - spec["minAvailable"]
     monkeypatch.setitem(budget, "status", {"disruptionsAllowed": allowed})
-    monkeypatch.setattr(Placement, "evict", Mock(side_effect=AssertionError))
+    monkeypatch.setattr(Placement, "_request_eviction", Mock(side_effect=AssertionError))
 
     counted = frozenset({f"PodDisruptionBudget {case}/app"})
     outcome = sweep.run(replace(expected.scenario, counted_budgets=counted))
