@@ -251,10 +251,7 @@ def check_pull_secrets(restarts: Restarts, judge: Judge) -> None:
     it could also come from an earlier version of the service account, a dry run decides. Without
     one, the result is inconclusive.
     """
-    restarts.apply(
-        judge,
-        partial(required_objects.pull_secrets, restarts.admission()),
-    )
+    restarts.apply(judge, partial(required_objects.pull_secrets, restarts.admission()))
 
 
 @check(
