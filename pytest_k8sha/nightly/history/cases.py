@@ -6,6 +6,7 @@ evaluated, or that a worse one hides, keeps its problem open at its severity.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Literal, NamedTuple
@@ -301,7 +302,8 @@ class Cases:
             case.state = "worse"
             case.reason = f"its severity was {case.first_severity or 'unrated'}"
         else:
-            gained = [tonight.new[f.id] for f in problem.findings if f.id in tonight.new]
+            new = [tonight.new[f.id] for f in problem.findings if f.id in tonight.new]
+            gained = [finding for finding in new if not _is_reworded(finding, before.values())]
             if before and gained:
                 case.worse = f"{gained[0].check} now also finds: {gained[0].seen}"
             elif case.findings.keys() != before.keys():
@@ -409,3 +411,13 @@ def _identities(clusters: list[ClusterView]) -> dict[str, str]:
         members = [f"{name}={uid}" for name, uid in identities.items() if name]
         identities[""] = " ".join(sorted(members))
     return identities
+
+
+def _is_reworded(finding: Offender, earlier: Iterable[OpenFinding]) -> bool:
+    """Whether a finding without a cause code has only another text. That changes its id, but nothing is worse.
+
+    The tracker assumes this only between versions, but stored nights of one version can have different texts.
+    """
+    if finding.code:
+        return False
+    return any((e.finding.check, e.finding.name) == (finding.check, finding.name) for e in earlier)

@@ -9,7 +9,7 @@ from __future__ import annotations
 import json
 from copy import copy
 from dataclasses import replace
-from datetime import UTC, date, datetime
+from datetime import date
 from pathlib import Path
 
 import pytest
@@ -17,10 +17,10 @@ from click.testing import CliRunner
 
 from pytest_k8sha.cli.app import app
 from pytest_k8sha.nightly.baseline import Baseline, changes
-from pytest_k8sha.nightly.history.cases import Cases
 from pytest_k8sha.results import exceptions, load
 from pytest_k8sha.results.findings import History, offenders
 from pytest_k8sha.results.model import ReportModel
+from pytest_k8sha.results.problems import object_problems
 from pytest_k8sha.results.tracking.compare import compare
 from tests.unit.compat.upgrade import reword, unpack
 
@@ -150,21 +150,27 @@ def test_an_id_of_an_earlier_report_is_accepted(folder: Path, tmp_path: Path) ->
     assert (offender.name, offender.code) == ("Deployment shop/web", "replicas-colocated:node")
 
 
-@pytest.mark.parametrize(("later_version", "is_news"), [("9", False), (None, True)])
-def test_another_text_is_news_for_the_history_exactly_if_it_is_for_a_run(
-    folder: Path, later_version: str | None, is_news: bool
+def test_another_text_alone_makes_no_problem_of_the_history_worse(folder: Path) -> None:
+    """Both releases have the same version, no cause codes, and their own words for a missing probe."""
+    records = [str(unpack(f"record-{commit}.jsonl", folder)) for commit in ("b78736c", "04b5516")]
+
+    arguments = ["history", *records, "--json", "--out", str(folder / "history")]
+    history = json.loads(CliRunner().invoke(app, arguments).stdout)
+
+    states = {problem["id"]: problem["state"] for problem in history["open"]}
+    missing_probe = "191a2db2"
+    assert states[missing_probe] == "open"
+
+
+@pytest.mark.parametrize(("later_version", "is_new"), [("9", False), (None, True)])
+def test_another_text_is_new_for_a_run_only_within_one_version(
+    folder: Path, later_version: str | None, is_new: bool
 ) -> None:
-    """Both records have the same version, no cause codes, and their own words for a missing probe."""
     before, now = (
         load([unpack(f"record-{name}.jsonl", folder)]) for name in ("b78736c", "04b5516")
     )
     now.runs[0].tool_version = later_version or now.runs[0].tool_version
 
-    cases = Cases()
-    for day, model in enumerate([before, now], start=1):
-        cases.add(f"night-{day}", datetime(2027, 1, day, tzinfo=UTC), model)
-
-    (missing_probe,) = (case for case in cases.open.values() if case.id == "191a2db2")
+    (missing_probe,) = (problem for problem in object_problems(now) if problem.id == "191a2db2")
     new = {finding.id for finding in compare(now, before).findings_new}
-    assert (missing_probe.state == "worse") == is_news
-    assert bool(new & missing_probe.findings.keys()) == is_news
+    assert any(finding.id in new for finding in missing_probe.findings) == is_new
