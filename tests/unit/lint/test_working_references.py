@@ -149,6 +149,15 @@ def test_a_memory_setting_must_fit_the_limit(shop, image, setting, too_much, fit
 
 
 @pytest.mark.parametrize(
+    ("image", "arguments", "expected"),
+    [("mariadb", "--innodb-buffer-pool-size=1G --", "error"), ("memcached", "-m 64 -- 4096", "")],
+)
+def test_the_end_of_the_flags_is_no_memory_setting(shop, image, arguments, expected):
+    shop.container.update(image=f"{image}:8", env=[], args=arguments.split())
+    assert shop.linted("LNT-124") == expected
+
+
+@pytest.mark.parametrize(
     ("name", "value", "command", "expected"),
     [
         ("_JAVA_OPTIONS", "-Xmx1g", ["java", "-Xmx64m"], "error"),
