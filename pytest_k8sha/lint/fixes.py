@@ -7,7 +7,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
-from functools import cached_property
+from functools import cache, cached_property
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.catalogue.check_index import check_with
@@ -49,8 +49,7 @@ class Fixer:
 
     def with_fix(self, finding: LintFinding, manifest: Manifest) -> LintFinding:
         """Returns the finding with its edits, or with the reason why its fix is unsafe in this manifest."""
-        plans = {check_with(tag): plan for tag, plan in CHECK_FIXES.items()}
-        plan = plans.get(finding.rule.id)
+        plan = _plans_by_check().get(finding.rule.id)
         if (
             plan is None
             or manifest.group != "apps"
@@ -168,7 +167,9 @@ class Fixer:
         }
 
 
-CHECK_FIXES: dict[Tag, Callable[[Fixer, Manifest, Workload, str], Fix]] = {
+type _Plan = Callable[[Fixer, Manifest, Workload, str], Fix]
+
+CHECK_FIXES: dict[Tag, _Plan] = {
     Tag.FIX_TAINTS_POLICY: Fixer.node_taints_policy,
     Tag.FIX_MAX_UNAVAILABLE: Fixer.max_unavailable,
 }
@@ -253,3 +254,8 @@ def _scalars(text: str) -> set[tuple[int, str, Any]]:
         if not isinstance(node.value, dict | list)
     }
     return scalars | {(-1, mistake.message, None) for mistake in mistakes if mistake.fatal}
+
+
+@cache  # each finding of a check is looked up
+def _plans_by_check() -> dict[str, _Plan]:
+    return {check_with(tag): plan for tag, plan in CHECK_FIXES.items()}

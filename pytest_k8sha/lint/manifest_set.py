@@ -8,19 +8,13 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.grouping import grouped
-from pytest_k8sha.core.kubernetes.objects import (
-    Object,
-    annotations_of,
-    labels_of,
-)
+from pytest_k8sha.core.kubernetes.objects import Object, annotations_of, labels_of
 from pytest_k8sha.core.kubernetes.pod_templates import pod_spec_of, template_of
 from pytest_k8sha.core.kubernetes.selectors import is_label_selector, required_labels
 from pytest_k8sha.lint import kinds
 from pytest_k8sha.lint.engine import structure
 from pytest_k8sha.lint.engine.finding import Report
-from pytest_k8sha.lint.for_systems.custom_resources import (
-    PASSIVE_RESOURCES,
-)
+from pytest_k8sha.lint.for_systems.custom_resources import PASSIVE_RESOURCES
 from pytest_k8sha.models.rbac.access_types import Pair, Rule
 from pytest_k8sha.models.workloads import keda
 from pytest_k8sha.models.workloads.custom_kinds import (

@@ -214,10 +214,8 @@ def _check_fields(manifest: Manifest, shape: Shape) -> list[LintFinding]:
         node, exists = manifest.node(path)
         if not exists:
             report = Report(manifest.path)
-            return [
-                *findings,
-                report.add(REFUSED, node, f"{path} is missing", remedy=f"write {path}"),
-            ]
+            findings.append(report.add(REFUSED, node, f"{path} is missing", remedy=f"write {path}"))
+            break
     return findings
 
 
