@@ -1,4 +1,4 @@
-"""The history of a store: stores without a listing, stores of earlier releases, and the page of a nightly run."""
+"""The history of a store: stores of earlier releases, and the page of a nightly run."""
 
 from __future__ import annotations
 

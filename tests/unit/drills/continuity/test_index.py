@@ -21,7 +21,7 @@ from pytest_k8sha.results.store import FolderStore
 
 
 class PlainStore:
-    """A store of a plugin, which can neither list nor create."""
+    """A store without conditional writes."""
 
     location = "plain://"
 
