@@ -42,7 +42,7 @@ def check(value: Object, part: str, at: FieldPath, rule: Rule) -> Iterator[Findi
         if name in shape.fields and shape.fields[name].type == "duration":
             if not _is_duration(below):
                 yield _wrong_type(name, "a duration such as 30s, 5m or 1h30m", at, rule)
-        elif not (part == "scrape job" and name.endswith("_sd_configs")):
+        elif name in shape.fields or not _is_discovery(name, part):
             nodes[name] = _as_node(name, below)
 
     report = Report("")
@@ -62,6 +62,11 @@ def _as_node(field: str, value: Any) -> Node:
     if isinstance(value, list):
         value = [_as_node(field, item) for item in value]
     return Node({} if isinstance(value, dict) else value, field, (0, 0), (0, 0))
+
+
+def _is_discovery(name: str, part: str) -> bool:
+    """Whether a field configures a service discovery. Most releases add one, so they are not all listed."""
+    return part == "scrape job" and name.endswith("_sd_configs")
 
 
 def _is_duration(value: object) -> bool:
