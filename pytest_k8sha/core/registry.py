@@ -322,7 +322,9 @@ def _undeclared(system: System, point: str, declared: Sequence[object]) -> list[
 @cache
 def _files_of(system: System) -> set[str]:
     """Returns the names in the folder of a system's package."""
-    folders = getattr(sys.modules.get(system.package), "__path__", ())
+    # pytester restores sys.modules, so a package that was imported may be missing from it.
+    package = import_module(system.package) if system.built_in else sys.modules.get(system.package)
+    folders = getattr(package, "__path__", ())
     return {name for folder in folders for name in os.listdir(folder)}  # noqa: PTH208 - faster
 
 

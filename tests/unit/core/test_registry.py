@@ -369,3 +369,13 @@ def test_an_item_must_have_the_members_of_its_protocol(install: Install) -> None
     )
     with pytest.raises(EnvironmentFailure, match="wrong type"):
         Registry()
+
+
+def test_a_bundled_system_keeps_its_items_if_its_package_was_unloaded(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """pytester removes the modules that a run has imported from ``sys.modules``, but the systems stay cached."""
+    system = registry.System("AKS", "pytest_k8sha.systems.aks")
+    monkeypatch.delitem(sys.modules, system.package, raising=False)
+
+    assert registry.ExtensionPoint[Any]("AddOn.object_managers").provided_by(system)
