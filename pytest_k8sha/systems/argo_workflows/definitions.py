@@ -86,7 +86,6 @@ def always_has(obj: Object, scope: Scope, has: Callable[[Object], object]) -> bo
 def _calls(caller: Object, obj: Object) -> bool:
     """Returns whether another definition refers to ``obj``, as a whole or to one of its templates."""
     namespace = obj["metadata"].get("namespace", "")
-    targets = (
-        target(r, caller["metadata"].get("namespace", namespace)) for r in references(caller)
-    )
+    home = caller["metadata"].get("namespace", namespace)
+    targets = (target(reference, home) for reference in references(caller))
     return caller is not obj and (obj["kind"], obj["metadata"].get("name"), namespace) in targets
