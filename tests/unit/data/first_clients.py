@@ -20,7 +20,7 @@ CONFIG = {
 def one(connect: Any, together: threading.Barrier) -> None:
     together.wait()
     try:
-        connect()
+        _ = connect().api_client
     except Exception as error:  # noqa: BLE001 - whatever it is, it is told
         sys.stdout.write(f"{error!r}\n")
 

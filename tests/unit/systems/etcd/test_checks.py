@@ -31,13 +31,7 @@ NOW = datetime(2026, 6, 1, tzinfo=UTC)
 def three(*, learners: int = 0, count: int = 3) -> list[etcd.Look]:
     """Members that agree; the last ``learners`` only learn."""
     members = [
-        EtcdMember(
-            f"{n + 1:x}",
-            f"member-{n}",
-            n >= count - learners,
-            (f"https://c{n}",),
-            (f"https://p{n}",),
-        )
+        EtcdMember(f"{n + 1:x}", f"member-{n}", n >= count - learners, (f"https://c{n}",))
         for n in range(count)
     ]
     return [
@@ -126,7 +120,7 @@ def test_a_member_that_never_started() -> None:
     """A learner that never started is in the list and nowhere else."""
     found = three(count=2)
     for one in found:
-        one.members.append(EtcdMember("ff", "", True, (), ("https://p9",)))
+        one.members.append(EtcdMember("ff", "", True, ()))
     assert detection.failures(member_checks.judge_members(found)) == [
         ("etcd member ff", "member-not-started")
     ]
@@ -164,7 +158,7 @@ def test_unreadable_alarms_are_open() -> None:
 
 def certificate(begins: timedelta, ends: timedelta) -> HandshakeResult:
     listener = Listener("etcd", 1, "127.0.0.1", 2379)
-    return HandshakeResult(listener, Certificate("CN=etcd", NOW + begins, NOW + ends, 7))
+    return HandshakeResult(listener, Certificate("CN=etcd", NOW + begins, NOW + ends))
 
 
 @pytest.mark.parametrize(
