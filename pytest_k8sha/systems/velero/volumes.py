@@ -68,9 +68,8 @@ def check_volume_data(velero_backup: Stored, velero_plan: VeleroPlan, judge: Jud
 
         step = _next_step(velero_backup, key, is_mounted=key in mounted)
         remedy = f"{step}; then create a new backup"
-        _report(
-            judge, key, *_best_result(_entries(velero_backup, key)), remedy, "volume-data-not-saved"
-        )
+        result = _best_result(_entries(velero_backup, key))
+        _report(judge, key, *result, remedy, "volume-data-not-saved")
 
 
 def _next_step(stored: Stored, key: Key, *, is_mounted: bool) -> str:

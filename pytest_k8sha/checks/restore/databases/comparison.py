@@ -73,9 +73,9 @@ def _is_renamed(table: Table, other: Table) -> bool:
     """Whether two tables are one under two names: equal in rows and columns, or sharing most sampled rows."""
     if table.holds(other):
         return table.columns == other.columns
-    return 2 * (hashes(table.sample) & hashes(other.sample)).total() > min(
-        len(table.sample), len(other.sample)
-    )
+
+    shared = (hashes(table.sample) & hashes(other.sample)).total()
+    return 2 * shared > min(len(table.sample), len(other.sample))
 
 
 def _judge_missing_table(table: Table, cutoff: float, *, knows_past: bool) -> TableResult:
