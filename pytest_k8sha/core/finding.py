@@ -148,7 +148,7 @@ class Finding(Conclusion):
     since: str = ""
     """Set by reports: when an earlier run first reported it. Empty if it is new, or if the run was not compared."""
     accepted: str = ""
-    """Set by reports: until when, by whom and why an exception accepts it. Never read from a record."""
+    """Set by reports: until when, by whom and why an exception accepts it. No check or record can set it."""
 
     @staticmethod
     def passed(subject: Any, seen: str = "", **details: Unpack[Details]) -> Finding:

@@ -7,7 +7,6 @@ from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.catalogue.check_index import prefixes_of
 from pytest_k8sha.core.catalogue.tags import Tag
 from pytest_k8sha.core.errors import UsageError
 
@@ -54,6 +53,8 @@ class WhatIf:
     @property
     def checks(self) -> list[str]:
         """The ids and groups of the checks that answer the question."""
+        from pytest_k8sha.core.catalogue.check_index import prefixes_of  # `--help` does not need it
+
         selected: list[str] = []
         if WHOLE_CLUSTER in self.lose:
             selected += [Tag.STANDBY_REHEARSAL, Tag.BACKUP_COVERAGE, "RST-CLU"]

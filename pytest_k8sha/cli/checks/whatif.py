@@ -13,7 +13,6 @@ import click
 
 from pytest_k8sha.cli import console, options
 from pytest_k8sha.cli.checks import run_output
-from pytest_k8sha.core.catalogue.check_index import check_with
 from pytest_k8sha.core.catalogue.tags import Tag
 from pytest_k8sha.core.errors import UsageError, write_errors
 from pytest_k8sha.runs.request import RunRequest
@@ -117,6 +116,8 @@ def whatif(
 
     The file whatif.md in the --out folder has the answer for a pull request. The exit codes are those of `k8sha run`.
     """
+    from pytest_k8sha.core.catalogue.check_index import check_with  # `--help` does not need it
+
     question = WhatIf(lose, drain, change, base, upgrade or "", dependencies)
     request = RunRequest(
         impact="observe", whatif=True, plugin_options=question.pytest_options, **values

@@ -90,6 +90,9 @@ class Judge:
             rule=finding.rule or self.rule,
             remedy=finding.remedy or self.remedy,
             namespace=finding.namespace or self.namespace,
+            # Only a report may date or accept a finding.
+            since="",
+            accepted="",
         )
 
     def passed(self, subject: object, seen: str = "", **details: Unpack[Details]) -> None:

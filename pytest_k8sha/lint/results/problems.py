@@ -82,7 +82,8 @@ def _recorded(finding: LintFinding) -> Finding:
     The finding of a check is the same as on a cluster. That of a lint rule is named by its object and field.
     """
     if finding.outcome is not None:
-        return replace(finding.outcome, purpose=finding.purpose)
+        # Only an exception may accept a finding, and not its check.
+        return replace(finding.outcome, purpose=finding.purpose, accepted="")
     ref = finding.object or ObjectRef.for_name(finding.path, "File")
     subject = f"{ref} {without_indexes(finding.field)}".strip()
     return Finding(

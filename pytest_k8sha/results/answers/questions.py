@@ -119,9 +119,9 @@ def is_nothing_broken(model: ReportModel, problems: Sequence[Problem]) -> bool:
             continue
 
         observed = RunObservations(cluster.results, ())
-        if not observed.results_of(Tag.WORKLOAD_HEALTH) or not observed.was_evaluated(
-            Tag.OBJECT_HEALTH
-        ):
+        if not observed.results_of(Tag.WORKLOAD_HEALTH):
+            return False
+        if not observed.was_evaluated(Tag.OBJECT_HEALTH):
             return False
         if any(undecided(observed.results_of("AVL-RUN-"))):
             return False

@@ -109,11 +109,7 @@ def _unconfirmed_controllers(
     """Yields "not known" for each route of a standby that may have no controller after a failover."""
     for standby in standbys:
         cluster = standby.pair.standby
-        results = [
-            result
-            for result in observed.results_of(Tag.ROUTE_CONTROLLERS)
-            if result.cluster == cluster
-        ]
+        results = [r for r in observed.results_of(Tag.ROUTE_CONTROLLERS) if r.cluster == cluster]
         yield from undecided(results)
 
         scaled_up = {row.workload for row in standby.workloads}

@@ -93,6 +93,12 @@ class TestSpeed:
 
         assert SLOW_IMPORTS & set(process["modules"]) == set()
 
+    def test_the_help_of_whatif_does_not_import_the_catalogue(self):
+        process = run_python(RUN_COMMANDS, "whatif --help")
+
+        assert "pytest_k8sha.cli.checks.whatif" in process["modules"]
+        assert "pytest_k8sha.core.catalogue.check_index" not in process["modules"]
+
     def test_a_bundled_run_skips_hypothesis_and_the_final_garbage_collection(self, tmp_path):
         ini = tmp_path / "pytest.ini"
         ini.write_text(INI.format(cache=tmp_path / "cache", quiet=QUIET))

@@ -7,6 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
 
@@ -16,6 +17,14 @@ def test_zero_subjects_never_pass() -> None:
     verdict, reason = Judge().conclude()
     assert verdict is Verdict.INCONCLUSIVE
     assert "zero subjects" in reason
+
+
+def test_a_check_cannot_date_or_accept_its_finding() -> None:
+    judge = Judge()
+    judge.add([Finding("a", Verdict.FAILED, "open", since="2020-01-01", accepted="for ever")])
+
+    (finding,) = judge.findings
+    assert finding.as_dict().keys().isdisjoint({"since", "accepted"})
 
 
 def test_only_subjects_to_which_the_rule_does_not_apply() -> None:
