@@ -106,7 +106,8 @@ def leaky_tenant(cluster):
     with developer_cluster_role(cluster, tenant, f"{tenant.name}-wide", [named_rule, wide_rule]):
         wait_until_allowed(tenant.developer, "get", "nodes")
         yield tenant
-        template.remove(tenant)
+        for namespace in tenant.namespaces:
+            cluster.delete_namespace(namespace)
 
 
 def run_check(check, *arguments):
@@ -139,7 +140,7 @@ class TestGuidedScan:
             # An exhaustive scan cannot know the names in resourceNames.
             unnamed = {(request, reason) for request, reason in guided.allowed if not request.name}
 
-            assert unnamed == set(exhaustive.allowed), guided.where
+            assert unnamed == set(exhaustive.allowed), guided.namespace
 
     def test_it_decides_as_many_requests_as_an_exhaustive_scan(self, scans):
         for guided, exhaustive in zip(scans.guided, scans.exhaustive, strict=True):
