@@ -95,7 +95,8 @@ def judge_failures(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
     the same rules and `failurePolicy`, but the webhook points to a closed port, and the policy has
     an expression error. It matches only the check's own objects, by namespace and label. If such an
     object is admitted on create or update, the original would admit every tenant's objects when it
-    fails. The duplicates are cluster-scoped, so the check needs the ceiling *disrupt*.
+    fails. The duplicates are cluster-scoped, so the check needs the ceiling *disrupt*. A policy that
+    matches a tenant's objects only by `resourceNames` is inconclusive.
     """
     require_created_tenants(tenants)
     for tenant in tenants:
@@ -105,16 +106,29 @@ def judge_failures(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) ->
             if sample:
                 testable.append((failing_copy, sample))
             else:
-                reason = "matches no kind that tenants usually create"
-                about_namespace(judge, tenant.namespace).skipped(
-                    f"{tenant.namespace}: {failing_copy.name}", reason
-                )
+                _report_untested(judge, cluster, tenant, failing_copy)
 
         if testable:
             _judge_copies(judge, cluster, tenant, testable)
 
     if not judge.findings:
         raise NotEvaluated("no webhook and no policy validates the objects of tenants")
+
+
+def _report_untested(
+    judge: Judge, cluster: Cluster, tenant: Tenant, failing_copy: FailingCopy
+) -> None:
+    """Reports a copy that matches no sample. It is skipped only if it guards none of their kinds."""
+    judge = about_namespace(judge, tenant.namespace)
+    subject = f"{tenant.namespace}: {failing_copy.name}"
+
+    for_any_name = [{**rule, "resourceNames": []} for rule in failing_copy.rules]
+    sample = _matching_sample(cluster, tenant, for_any_name)
+    if sample:
+        reason = f"matches a {sample['kind']} only by resourceNames, so the check cannot test it"
+        judge.inconclusive(subject, f"{reason}; its failurePolicy is {failing_copy.fails}")
+    else:
+        judge.skipped(subject, "matches no kind that tenants usually create")
 
 
 def _judge_copies(
