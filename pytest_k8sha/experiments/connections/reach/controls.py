@@ -13,6 +13,7 @@ from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.network.addresses import join_host_port
 from pytest_k8sha.core.wait import wait_at_most
 from pytest_k8sha.experiments.connections.reach import sources
+from pytest_k8sha.experiments.connections.reach.targets import EVALUATION
 from pytest_k8sha.models.network.cluster_view import declared_ports
 from pytest_k8sha.models.network.connectivity_matrix import ConnectionOutcome
 from pytest_k8sha.models.network.endpoints import TCP, Address, Namespace, Pod
@@ -138,5 +139,5 @@ def require_no_proxy(attempt: ConnectionAttempt) -> None:
         raise Inconclusive(
             f"a proxy, such as that of a service mesh, accepts the connections of {attempt.sender.name} "
             f"to every port of pod {pod}, so an open port proves nothing",
-            remedy="evaluate the policies of the mesh with `k8sha tenants reach`",
+            remedy=f"evaluate the policies of the mesh with {EVALUATION}",
         )

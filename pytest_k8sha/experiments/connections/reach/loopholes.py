@@ -12,6 +12,7 @@ from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.experiments.connections.reach import exposure
 from pytest_k8sha.experiments.connections.reach.attempts import plan
+from pytest_k8sha.experiments.connections.reach.targets import EVALUATION
 from pytest_k8sha.models.network.endpoints import TCP
 from pytest_k8sha.models.rbac.writers import permitted
 
@@ -59,7 +60,7 @@ def require_no_other_way(
         raise Inconclusive(
             f"{tenant} does not reach {target} directly, but may reach it through {', '.join(ways)}",
             remedy="ask about a port that is not exposed with port=…, "
-            "or evaluate only direct connections with `k8sha tenants reach`",
+            f"or evaluate only direct connections with {EVALUATION}",
         )
 
     for namespace in tenant.namespaces:

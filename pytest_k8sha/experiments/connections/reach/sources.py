@@ -14,6 +14,7 @@ from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.selectors import covers
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.experiments.connections.probing import client_pods, probe_pods
+from pytest_k8sha.experiments.connections.reach.targets import EVALUATION
 from pytest_k8sha.models.network.cluster_view import account_of
 from pytest_k8sha.models.network.endpoints import Labels, Namespace, Pod
 from pytest_k8sha.models.network.sample_connections import labels_that_reach_more
@@ -116,7 +117,7 @@ class TenantProbes:
                 raise Inconclusive(
                     f"a probe with the labels {_text(labels)} would get the traffic of Service "
                     f"{namespace}/{name_of(service)}, so it was not started",
-                    remedy="evaluate the policies with `k8sha tenants reach`",
+                    remedy=f"evaluate the policies with {EVALUATION}",
                 )
 
     def _await(self, probe: client_pods.ClientPod) -> Sender:

@@ -18,6 +18,12 @@ from pytest_k8sha.models.workloads import ports as pod_ports
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.objects import Object
 
+EVALUATION = (
+    "`k8sha tenants reach --fleet FILE`; "
+    "for tenants that a test creates, call the check that docs/network-isolation.md names"
+)
+"""Ends a remedy with the means to evaluate policies. Without a fleet file, the command would read the demo fleet."""
+
 
 @dataclass(frozen=True)
 class Destination:
@@ -65,7 +71,7 @@ def destinations_of(target: ReadyPods, port: int | str) -> list[Destination]:
     if not any(each.protocol == TCP for each in destinations):
         raise Inconclusive(
             f"{target} has no TCP port to try, and only a TCP server is certain to answer",
-            remedy="evaluate the policies between tenants with `k8sha tenants reach`",
+            remedy=f"evaluate the policies between tenants with {EVALUATION}",
         )
     return unique(destinations)
 
