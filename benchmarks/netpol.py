@@ -39,18 +39,19 @@ def show(field: PolicyTestBed) -> None:
         count, best = found.table.count(), min(found.per_table)
         until = f"{found.lo:.1f} to {found.hi:.1f} s" if found.hi is not None else "never"
         print(
-            f"{path.stem:28} {count['as promised']:3} of {len(field.ways)} as promised, "
+            f"{path.stem:28} {count['as promised']:3} of {len(field.connections)} as promised, "
             f"{count['different']} different, {count['not proved']} not proved; "
-            f"a table in {best:.2f} s ({max(found.per_table):.2f} at most), {len(field.ways) / best:.0f} cells/s; "
+            f"a table in {best:.2f} s ({max(found.per_table):.2f} at most), "
+            f"{len(field.connections) / best:.0f} cells/s; "
             f"kept after {until}, {found.rounds} looks"
         )
 
 
 def enforcement(field: PolicyTestBed) -> None:
-    cell = next(c for c in field.ways if c.protocol == "UDP" and c.placement == "other node")
+    cell = next(c for c in field.connections if c.protocol == "UDP" and c.placement == "other node")
     agent = Agent(field.cluster.client, cell.source, CONTROL)
     policies = field.cluster.resource("networking.k8s.io/v1", "NetworkPolicy")
-    target = field.ground.namespaces[cell.ends[0][0].namespace.name].name  # type: ignore[union-attr]
+    target = field.probes.namespaces[cell.ends[0][0].namespace.name].name  # type: ignore[union-attr]
     closed = stopwatch(agent, cell, lambda: policies.create(DENY, target), towards=Expected.BLOCKED)
     opened = stopwatch(agent, cell, lambda: policies.delete("deny", target), towards=Expected.OPEN)
     print(f"a new policy closes the way after {closed}; its deletion opens it after {opened}")
@@ -69,7 +70,7 @@ def main(order: str) -> None:
             began = clock.now()
             field = PolicyTestBed.make(cluster)
             print(
-                f"nine pods, and a first table of {len(field.ways)} cells, in {clock.now() - began:.1f} s"
+                f"nine pods, and a first table of {len(field.connections)} cells, in {clock.now() - began:.1f} s"
             )
             show(field)
             enforcement(field)

@@ -43,14 +43,14 @@ PODS = ("a", "b", "c")
 class PolicyTestBed:
     """Nine pods in three namespaces, and all connections between them: 81 pairs, TCP and UDP, two ports, 324 cells.
 
-    ``ground`` holds the probe pods, ``values`` the namespace for each of ``x``, ``y`` and ``z``, ``ways`` the
-    connections, and ``lifted`` their results without policies.
+    ``probes`` holds the probe pods, ``values`` the namespace for each of ``x``, ``y`` and ``z``, ``connections``
+    the cells, and ``lifted`` their results without policies.
     """
 
     cluster: Cluster
-    ground: ProbePods
+    probes: ProbePods
     values: Mapping[str, str]
-    ways: list[Cell]
+    connections: list[Cell]
     nodes: list[Address]
     lifted: Mapping[Cell, ProbeResult]
 
@@ -65,7 +65,7 @@ class PolicyTestBed:
         connections = cells(probes.every, [Listener(pod, POD_PORTS) for pod in probes.every])
         nodes = [address_of(node) for node in cluster.resource("v1", "Node").list()]
         opened = settle(
-            probes.eyes(), Rules.of(cluster).promises(connections, nodes), probe_timeout=LONGEST
+            probes.prober(), Rules.of(cluster).promises(connections, nodes), probe_timeout=LONGEST
         )
         return cls(cluster, probes, values, connections, nodes, opened.table.seen)
 
@@ -77,10 +77,10 @@ class PolicyTestBed:
             for policy in objects:
                 policies.create(policy, policy["metadata"]["namespace"])
 
-            promises = Rules.of(self.cluster).promises(self.ways, self.nodes)
+            promises = Rules.of(self.cluster).promises(self.connections, self.nodes)
             probe_timeout, since = probe_timeout_after(self.lifted), clock.now()
             return settle(
-                self.ground.eyes(),
+                self.probes.prober(),
                 promises,
                 lifted=self.lifted,
                 since=since,

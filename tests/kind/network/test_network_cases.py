@@ -26,7 +26,7 @@ def field(kind_cluster: Cluster) -> Iterator[PolicyTestBed]:
 
 def test_every_way_works_without_policies(field: PolicyTestBed) -> None:
     """The positive control: 324 of 324 ways are open, each with its nonce back, and the agent lost none."""
-    assert len(field.ways) == 324
+    assert len(field.connections) == 324
     assert {seen.outcome for seen in field.lifted.values()} == {ConnectionOutcome.OPEN}
 
 
@@ -50,7 +50,7 @@ def test_the_network_does_what_the_evaluator_says(path: object, field: PolicyTes
 
 def test_the_time_to_enforce_is_measured(field: PolicyTestBed) -> None:
     """The bounds of the moment from which packets are dropped, and let through again, are a few ticks apart."""
-    cell = next(c for c in field.ways if c.protocol == "UDP" and c.placement == "other node")
+    cell = next(c for c in field.connections if c.protocol == "UDP" and c.placement == "other node")
     agent = Agent(field.cluster.client, cell.source, CONTROL)
     policies = field.cluster.resource("networking.k8s.io/v1", "NetworkPolicy")
     target = cell.ends[0][0].namespace.name  # type: ignore[union-attr]

@@ -62,7 +62,7 @@ class Settled:
 
 
 def settle(
-    eyes: ConnectivityProber,
+    prober: ConnectivityProber,
     promises: Mapping[Cell, Promise],
     *,
     lifted: Mapping[Cell, ProbeResult] | None = None,
@@ -93,7 +93,7 @@ def settle(
     while True:
         report_wait(f"{len(promises)} connections {state}, {agreeing} times in a row", deadline)
         start = clock.now()
-        table = Table(promises, eyes.look(list(promises), timeout=probe_timeout), lifted or {})
+        table = Table(promises, prober.look(list(promises), timeout=probe_timeout), lifted or {})
         durations.append(clock.now() - start)
 
         outcomes = _outcomes(table)

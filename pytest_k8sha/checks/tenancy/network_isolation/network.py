@@ -53,7 +53,7 @@ def pods(
 ) -> list[Cell]:
     """Returns the connections between pods for which ``fits`` accepts the two tenant names (empty for no tenant)."""
     wanted_routes = set(routes)
-    inside = {str(pod) for pod in (*survey.ground.every, *survey.ground.sctp)}
+    inside = {str(pod) for pod in (*survey.probes.every, *survey.probes.sctp)}
     return [
         cell
         for cell in survey.table
@@ -67,13 +67,13 @@ def steady(judge: Judge, survey: Survey) -> None:
     """Adds an inconclusive finding if the network was not steady, and skips the parts that the survey could not
     probe."""
     network_policies.name_unevaluated(judge, survey)
-    if len(survey.ground.nodes) == 1:
+    if len(survey.probes.nodes) == 1:
         judge.skipped(
-            "ways to another node", f"pods can run on {survey.ground.nodes[0].node} alone"
+            "ways to another node", f"pods can run on {survey.probes.nodes[0].node} alone"
         )
     if "SCTP" in survey.unasked:
         judge.skipped("SCTP", survey.unasked["SCTP"])
-    if any(len(pod.ips) > 1 for pod in survey.ground.every):
+    if any(len(pod.ips) > 1 for pod in survey.probes.every):
         judge.skipped("the second IP family", "the probes use only a pod's first address")
 
     for tenant in survey.tenants:
@@ -199,7 +199,7 @@ def out_of_tenants(judge: Judge, survey: Survey) -> None:
       53 or 443, or has exceptions. Select the DNS server and the destinations explicitly.
     """
     steady(judge, survey)
-    host = {str(pod) for pod in survey.ground.host}
+    host = {str(pod) for pod in survey.probes.host}
     cells = pods(survey, lambda source, target: bool(source) and not target)
     cells += [
         cell for cell in survey.table if str(cell.target) in host and survey.tenant(cell.source)

@@ -32,7 +32,7 @@ DEFAULT_DENY = (
 
 def judge_isolation(judge: Judge, survey: Survey) -> None:
     """A NetworkPolicy selects each pod, or an admin policy denies its traffic, or its packets were dropped."""
-    groups = [(tenant, survey.ground.pods[namespace]) for namespace, tenant in survey.owner.items()]
+    groups = [(tenant, survey.probes.pods[namespace]) for namespace, tenant in survey.owner.items()]
     groups += [
         (owner.name, [pod]) for owner in survey.tenants for pod in tenant_pods(survey, owner)[1:]
     ]
@@ -99,7 +99,7 @@ def _were_packets_dropped(survey: Survey, pods: Sequence[Pod], direction: Direct
             (cell.source, cell.target) if direction == "Egress" else (cell.target, cell.source)
         )
         is_outsider = is_subject_to_policies(other) and any(
-            pod.same(other) for pod in survey.ground.pods[survey.outside]
+            pod.same(other) for pod in survey.probes.pods[survey.outside]
         )
         if cell.route is Route.POD_IP and is_outsider and any(pod.same(subject) for pod in pods):
             results.append(holds(survey.table, cell, Expected.BLOCKED))
@@ -120,7 +120,7 @@ def judge_nodes(judge: Judge, survey: Survey) -> None:
 
     counts = table.nodes()
     failing_nodes = suspects(table)
-    for node in survey.ground.nodes:
+    for node in survey.probes.nodes:
         scoped = about(judge, ObjectRef("Node", node.node))
         subject = f"node {node.node}"
         count: Mapping[str, int] = counts.get(node.node, {})

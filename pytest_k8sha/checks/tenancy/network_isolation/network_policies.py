@@ -40,7 +40,7 @@ SHOWN = 4
 def name_unevaluated(judge: Judge, survey: Survey) -> None:
     """Reports the policies that apply to the tenants and are not evaluated."""
     namespaces = [
-        survey.ground.namespaces[name] for tenant in survey.tenants for name in tenant.namespaces
+        survey.probes.namespaces[name] for tenant in survey.tenants for name in tenant.namespaces
     ]
     judge.add(survey.rules.skipped(namespaces))
 
@@ -87,14 +87,14 @@ def judge_ways_out(judge: Judge, survey: Survey) -> None:
 
 def tenant_pods(survey: Survey, tenant: Tenant) -> list[Pod]:
     """Returns a generic pod for each namespace of the tenant, with only the labels that all its pods must have."""
-    ip = survey.ground.pods[tenant.namespace][0].ip
-    spaces = survey.ground.namespaces
+    ip = survey.probes.pods[tenant.namespace][0].ip
+    spaces = survey.probes.namespaces
     return [Pod("any pod", spaces[name], ip, tenant.expects.labels) for name in tenant.namespaces]
 
 
 def outside_sources(survey: Survey) -> list[Place]:
     """Sources outside every tenant: any pod of another namespace, and an address outside the cluster."""
-    pod = survey.ground.pods[survey.outside][0]
+    pod = survey.probes.pods[survey.outside][0]
     return [Pod("any pod", pod.namespace, pod.ip), Address(OUTSIDE)]
 
 

@@ -58,11 +58,11 @@ Tries = dict[str, tuple[Pod, str, str]]
 
 @dataclass(frozen=True)
 class Attempt:
-    """One connection attempt from or to a new pod. Its positive control must have the same ``way``. ``through`` is None
-    if the pod never tried to connect."""
+    """One connection attempt from or to a new pod. Its positive control must have the same ``connection``.
+    ``through`` is None if the pod never tried to connect."""
 
     subject: str
-    way: tuple[str, ...]
+    connection: tuple[str, ...]
     through: bool | None
     detail: str
     name: str = ""
@@ -73,7 +73,7 @@ class Attempt:
 
 def probe_egress_at_start(
     cluster: ConnectedCluster,
-    ground: ProbePods,
+    probes: ProbePods,
     pairs: Pairs,
     labels: Mapping[str, str],
     delays: Mapping[str, int],
@@ -87,25 +87,25 @@ def probe_egress_at_start(
     clients: list[tuple[str, str, Tries]] = []
     began = clock.now()
     for namespace, other in pairs:
-        pod_labels = {**own_labels(ground, namespace), **labels}
+        pod_labels = {**own_labels(probes, namespace), **labels}
         delay = delays.get(namespace, 0)
-        for node, _ in product(ground.nodes, range(repeats)):
+        for node, _ in product(probes.nodes, range(repeats)):
             name = nonce("first")
-            body, tries = _client_pod(name, pod_labels, node.node, image, ground.pods[other], delay)
+            body, tries = _client_pod(name, pod_labels, node.node, image, probes.pods[other], delay)
             body["metadata"]["namespace"] = namespace
             manifests.append(body)
             clients.append((f"{namespace}/{name}", node.node, tries))
 
     servers = []
     for namespace in {other for _, other in pairs}:
-        servers += [Server(pod, f"p{CONTROL}") for pod in ground.pods[namespace]]
+        servers += [Server(pod, f"p{CONTROL}") for pod in probes.pods[namespace]]
 
     with helper_pods.created(cluster, manifests) as pods:
         goal = "the new pods have tried to connect"
         ended = helper_pods.wait_for(
             cluster, pods, what=goal, timeout=DEADLINE, until=is_terminated, interval=0.3
         )
-        arrived, unread = ground.eyes().logs(servers, began)
+        arrived, unread = probes.prober().logs(servers, began)
 
     attempts = []
     for client, pod in zip(clients, ended, strict=True):
@@ -174,7 +174,7 @@ def _attempts(
 
 def probe_ingress_at_start(
     cluster: ConnectedCluster,
-    ground: ProbePods,
+    probes: ProbePods,
     pairs: Pairs,
     labels: Mapping[str, str],
     delays: Mapping[str, int],
@@ -182,14 +182,14 @@ def probe_ingress_at_start(
     """Starts a new server on each node for each target namespace. The client probes are ready beforehand."""
     sources: dict[str, list[Pod]] = {}
     for client, target in pairs:
-        sources.setdefault(target, []).extend(ground.pods[client][:2])
+        sources.setdefault(target, []).extend(probes.pods[client][:2])
 
     def probe(where: tuple[str, str]) -> list[Attempt]:
         target, _ = where
-        pod_labels = {**own_labels(ground, target), **labels}
-        return _probe_new_server(cluster, ground, where, sources[target], pod_labels, delays)
+        pod_labels = {**own_labels(probes, target), **labels}
+        return _probe_new_server(cluster, probes, where, sources[target], pod_labels, delays)
 
-    nodes = [address.node for address in ground.nodes]
+    nodes = [address.node for address in probes.nodes]
     servers = list(product(sources, nodes))
     attempts = []
     for of_server in parallel_map(probe, servers, workers=max(1, len(servers))):
@@ -199,7 +199,7 @@ def probe_ingress_at_start(
 
 def _probe_new_server(
     cluster: ConnectedCluster,
-    ground: ProbePods,
+    probes: ProbePods,
     where: tuple[str, str],
     sources: Sequence[Pod],
     labels: Mapping[str, str],
@@ -230,24 +230,24 @@ def _probe_new_server(
                 growth=1,
             )
             announced = clock.now()
-            server = Pod(name, ground.namespaces[namespace], pod["status"]["podIP"], node=node)
+            server = Pod(name, probes.namespaces[namespace], pod["status"]["podIP"], node=node)
             sent = _probe_from_each(cluster, sources, server)
-            arrived, unread = ground.eyes().logs([Server(server, "main")], announced)
+            arrived, unread = probes.prober().logs([Server(server, "main")], announced)
         except (RequestError, WaitTimeout) as error:
             unknown = []
             for source in sources:
                 subject = f"{source} → new pod {namespace}/{name} on {node}"
-                way = (str(source), namespace, node)
-                unknown.append(Attempt(subject, way, None, str(error), namespace=namespace))
+                connection = (str(source), namespace, node)
+                unknown.append(Attempt(subject, connection, None, str(error), namespace=namespace))
             return unknown
 
     attempts = []
     for source, by_protocol in zip(sources, sent, strict=True):
-        for protocol, probes in by_protocol.items():
-            through, detail = _first_connection(probes, arrived, unread, announced)
+        for protocol, requests in by_protocol.items():
+            through, detail = _first_connection(requests, arrived, unread, announced)
             attempt = Attempt(
                 subject=f"{source} → new pod {server} on {node}, {protocol}",
-                way=(str(source), namespace, node, protocol),
+                connection=(str(source), namespace, node, protocol),
                 through=through,
                 detail=detail,
                 name=f"{source} → {namespace} on {node}, {protocol}",
@@ -323,9 +323,9 @@ def _first_connection(
     return False, f"{len(probes)} probes, from {delay:.2f} s after its address was known"
 
 
-def own_labels(ground: ProbePods, namespace: str) -> dict[str, str]:
+def own_labels(probes: ProbePods, namespace: str) -> dict[str, str]:
     """The labels that the tenant's pods carry, without those of the probes."""
-    labels = ground.pods[namespace][0].labels
+    labels = probes.pods[namespace][0].labels
     return {key: value for key, value in labels.items() if not key.startswith("k8sha.dev/")}
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from itertools import permutations
 from typing import TYPE_CHECKING
 
@@ -62,7 +63,7 @@ def check_window(judge: Judge, survey: Survey) -> None:
     """
     network_policies.name_unevaluated(judge, survey)
     pairs = list(permutations(survey.owner, 2))
-    _judge_startup(judge, survey, leaving=pairs, coming=pairs)
+    _judge_startup(judge, survey, egress=pairs, ingress=pairs)
 
 
 @check(
@@ -93,95 +94,127 @@ def check_alone(judge: Judge, survey: Survey) -> None:
     """
     network_policies.name_unevaluated(judge, survey)
     # The outsiders have no policies, so only the new pod's own isolation applies.
-    leaving = [(namespace, survey.outside) for namespace in survey.owner]
-    coming = [(survey.outside, namespace) for namespace in survey.owner]
-    _judge_startup(judge, survey, leaving=leaving, coming=coming)
+    egress = [(namespace, survey.outside) for namespace in survey.owner]
+    ingress = [(survey.outside, namespace) for namespace in survey.owner]
+    _judge_startup(judge, survey, egress=egress, ingress=ingress)
 
 
-def _judge_startup(judge: Judge, survey: Survey, *, leaving: Pairs, coming: Pairs) -> None:
+def _judge_startup(judge: Judge, survey: Survey, *, egress: Pairs, ingress: Pairs) -> None:
     """Probes each connection twice: with the policies lifted (the positive control), then enforced.
 
-    Both lists hold pairs of a source and a target namespace. In ``leaving`` the new pod is the
-    client, and in ``coming`` it is the server.
+    Both lists hold pairs of a source and a target namespace. In ``egress`` the new pod is the
+    client, and in ``ingress`` it is the server.
     """
-    ground = survey.ground
-    cluster = survey.ground.cluster
+    control = _probe_without_policies(survey, egress, ingress)
+    confirmed = {attempt.connection for attempt in control if attempt.through}
 
-    def attempts(
-        labels: Mapping[str, str], repeats: int, delays: Mapping[str, int]
-    ) -> list[Attempt]:
-        with ThreadPoolExecutor(2) as pool:
-            egress = pool.submit(
-                probe_egress_at_start, cluster, ground, leaving, labels, delays, repeats=repeats
-            )
-            ingress = pool.submit(probe_ingress_at_start, cluster, ground, coming, labels, delays)
-            return egress.result() + ingress.result()
+    _await_enforced(survey)
+    delays = _start_delays(survey)
+    attempts = _probe_new_pods(survey, egress, ingress, labels={}, delays=delays, repeats=REPEATS)
 
-    delays = {t.namespace: t.expects.start_delay for t in survey.tenants}
-    allow_all(cluster, survey.owner, ground.mark)
+    for attempt in attempts:
+        _judge_attempt(judge, survey, attempt, has_control=attempt.connection in confirmed)
+
+
+def _probe_without_policies(survey: Survey, egress: Pairs, ingress: Pairs) -> list[Attempt]:
+    """Returns the attempts of new pods for which the policies are lifted."""
+    probes = survey.probes
+    delays = _start_delays(survey)
+    probe = partial(_probe_new_pods, survey, egress, ingress, labels={LABEL: probes.mark})
+
+    allow_all(probes.cluster, survey.owner, probes.mark)
     try:
-        _await_lifted(survey, [*leaving, *coming])
+        _await_lifted(survey, [*egress, *ingress])
         # Traffic that passes immediately also passes after a delay, which a slower network needs.
-        control = attempts({LABEL: ground.mark}, 1, {})
-        if any(delays.values()) and not all(attempt.through for attempt in control):
-            control += attempts({LABEL: ground.mark}, 1, delays)
+        attempts = probe(delays={})
+        if any(delays.values()) and not all(attempt.through for attempt in attempts):
+            attempts += probe(delays=delays)
+        return attempts
     finally:
-        remove_allow_all(cluster, survey.owner)
+        remove_allow_all(probes.cluster, survey.owner)
 
-    # Wait until the policies are enforced again.
-    # Only these tenants' policies were lifted, so one of them must be the source or the target.
-    quick = {}
-    for cell, promise in survey.table.promises.items():
-        involves_tenant = survey.tenant(cell.source) or survey.tenant(cell.target)
-        if involves_tenant and cell.ask is not Ask.SLOW:
-            quick[cell] = promise
-    before = survey.lifted.table.seen
-    # Do not wait again for what failed in the survey: a network that enforces nothing would use the whole timeout.
-    timeout = probe_timeout_after(before)
-    agrees = survey.table.agrees
-    settle(
-        ground.eyes(),
-        quick,
-        lifted=before,
-        probe_timeout=timeout,
-        counts=lambda cell: agrees(cell) is not False,
-    )
-    works = {attempt.way for attempt in control if attempt.through}
-    for attempt in attempts({}, REPEATS, delays):
-        scoped = about(judge, None, ObjectRef.for_namespace(attempt.namespace))
-        if attempt.through:
-            scoped.failed(
-                attempt.subject,
-                seen=f"got through during pod startup: {attempt.detail}",
-                name=attempt.name,
-                code="open-during-pod-startup",
-                namespace=next((end for end in attempt.way if end in survey.owner), ""),
-            )
-        elif attempt.through is None:
-            scoped.inconclusive(attempt.subject, attempt.detail)
-        elif attempt.way not in works:
-            scoped.inconclusive(
-                attempt.subject, "a new pod does not get through with the policies lifted either"
-            )
-        else:
-            scoped.passed(attempt.subject, f"did not get through: {attempt.detail}")
+
+def _probe_new_pods(
+    survey: Survey,
+    egress: Pairs,
+    ingress: Pairs,
+    *,
+    labels: Mapping[str, str],
+    delays: Mapping[str, int],
+    repeats: int = 1,
+) -> list[Attempt]:
+    """Starts the new clients and the new servers at the same time, and returns the attempts of both."""
+    probes = survey.probes
+    cluster = probes.cluster
+    with ThreadPoolExecutor(2) as pool:
+        of_clients = pool.submit(
+            probe_egress_at_start, cluster, probes, egress, labels, delays, repeats=repeats
+        )
+        of_servers = pool.submit(probe_ingress_at_start, cluster, probes, ingress, labels, delays)
+        return of_clients.result() + of_servers.result()
+
+
+def _start_delays(survey: Survey) -> dict[str, int]:
+    """Returns the seconds that the pods of each namespace wait before they connect."""
+    return {tenant.namespace: tenant.expects.start_delay for tenant in survey.tenants}
 
 
 def _await_lifted(survey: Survey, pairs: Pairs) -> None:
     """Waits until the running probes of each pair of namespaces reach each other."""
-    ground = survey.ground
+    probes = survey.probes
     control_cells = []
     for source, target in pairs:
-        listeners = [Listener(pod, (("TCP", CONTROL),)) for pod in ground.pods[target]]
-        control_cells += cells(ground.pods[source], listeners)
+        listeners = [Listener(pod, (("TCP", CONTROL),)) for pod in probes.pods[target]]
+        control_cells += cells(probes.pods[source], listeners)
 
-    rules = Rules.of(ground.cluster)
-    before = survey.lifted.table.seen
+    rules = Rules.of(probes.cluster)
+    lifted = survey.lifted.table.seen
     # Do not wait again for connections that did not open in the survey: the network may have its own rules.
     settle(
-        ground.eyes(),
+        probes.prober(),
         rules.promises(control_cells, survey.every_node),
         timeout=LIFTED_DEADLINE,
         agreeing=1,
-        counts=lambda cell: cell not in before or before[cell].outcome.through,
+        counts=lambda cell: cell not in lifted or lifted[cell].outcome.through,
     )
+
+
+def _await_enforced(survey: Survey) -> None:
+    """Waits until the network enforces the policies again."""
+    expectations = {}
+    for cell, promise in survey.table.promises.items():
+        # Only the tenants' policies were lifted, so a tenant must be the source or the target.
+        involves_tenant = survey.tenant(cell.source) or survey.tenant(cell.target)
+        if involves_tenant and cell.ask is not Ask.SLOW:
+            expectations[cell] = promise
+
+    lifted = survey.lifted.table.seen
+    # Do not wait again for what failed in the survey: a network that enforces nothing would use the whole timeout.
+    settle(
+        survey.probes.prober(),
+        expectations,
+        lifted=lifted,
+        probe_timeout=probe_timeout_after(lifted),
+        counts=lambda cell: survey.table.agrees(cell) is not False,
+    )
+
+
+def _judge_attempt(judge: Judge, survey: Survey, attempt: Attempt, *, has_control: bool) -> None:
+    """Reports an attempt under the policies. ``has_control``: the same connection succeeded without them."""
+    judge = about(judge, None, ObjectRef.for_namespace(attempt.namespace))
+    if attempt.through:
+        judge.failed(
+            attempt.subject,
+            seen=f"got through during pod startup: {attempt.detail}",
+            name=attempt.name,
+            code="open-during-pod-startup",
+            namespace=next((end for end in attempt.connection if end in survey.owner), ""),
+        )
+    elif attempt.through is None:
+        judge.inconclusive(attempt.subject, attempt.detail)
+    elif not has_control:
+        judge.inconclusive(
+            attempt.subject, "a new pod does not get through with the policies lifted either"
+        )
+    else:
+        judge.passed(attempt.subject, f"did not get through: {attempt.detail}")

@@ -3,8 +3,8 @@ policy."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from concurrent.futures import Future, ThreadPoolExecutor
+from collections.abc import Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
@@ -49,6 +49,17 @@ class Target:
     pod: Pod
     port: int
     control: ClientPod
+
+
+@dataclass(frozen=True)
+class ProbedConnection:
+    """A connection from a probe to the target of another tenant."""
+
+    source: Pod
+    target: Target
+    result: ProbeResult
+    control: ProbeResult
+    """The positive control: the result of connecting from the target's own namespace."""
 
 
 @check(
@@ -100,22 +111,14 @@ def judge_probed(judge: Judge, cluster: Cluster, tenants: Sequence[Tenant]) -> N
 
     with ExitStack() as stack:
         probes = _start_probes(stack, consenting)
-
-        pods = cluster.resource("v1", "Pod")
-        sources = {}
-        for probe in probes:
-            pod = pods.get(probe.name, probe.namespace)
-            sources[probe] = Pod.of(pod, spaces[probe.namespace])
+        sources = {probe: _pod_of(probe, spaces[probe.namespace]) for probe in probes}
 
         targets: list[Target] = []
         for probe in probes:
             targets.extend(_find_targets(judge, probe, spaces[probe.namespace]))
 
-        jobs = _dial_all(stack, probes, targets)
-        for (probe, target), job in jobs.items():
-            if probe is not target.control:
-                results = job.result(), jobs[target.control, target].result()
-                _judge_connection(judge, rules, sources[probe], target, results)
+        for connection in _dial_all(stack, sources, targets):
+            _judge_connection(judge, rules, connection)
 
 
 def _start_probes(stack: ExitStack, tenants: Sequence[Tenant]) -> list[ClientPod]:
@@ -133,21 +136,10 @@ def _start_probes(stack: ExitStack, tenants: Sequence[Tenant]) -> list[ClientPod
     return probes
 
 
-def _dial_all(
-    stack: ExitStack, probes: Sequence[ClientPod], targets: Sequence[Target]
-) -> dict[tuple[ClientPod, Target], Future[ProbeResult]]:
-    """Starts to connect to each target from the probes of other tenants, and from its control."""
-    deadline = clock.Deadline(DEADLINE)
-    pool = ThreadPoolExecutor(MAX_PARALLEL)
-    # The stack unwinds in reverse, so the connections end before the probes are deleted.
-    stack.callback(pool.shutdown, cancel_futures=True)
-
-    jobs = {}
-    for target in targets:
-        foreign = [probe for probe in probes if probe.tenant is not target.control.tenant]
-        for probe in (*foreign, target.control):
-            jobs[probe, target] = pool.submit(_dial, probe, target, deadline)
-    return jobs
+def _pod_of(probe: ClientPod, namespace: Namespace) -> Pod:
+    """Returns a running probe as the policies see it."""
+    pod = probe.tenant.cluster.resource("v1", "Pod").get(probe.name, probe.namespace)
+    return Pod.of(pod, namespace)
 
 
 def _find_targets(judge: Judge, probe: ClientPod, namespace: Namespace) -> Iterator[Target]:
@@ -171,6 +163,30 @@ def _find_targets(judge: Judge, probe: ClientPod, namespace: Namespace) -> Itera
             )
 
 
+def _dial_all(
+    stack: ExitStack, sources: Mapping[ClientPod, Pod], targets: Sequence[Target]
+) -> Iterator[ProbedConnection]:
+    """Connects to each target from the probes of other tenants and from its control. Yields the results in order."""
+    deadline = clock.Deadline(DEADLINE)
+    pool = ThreadPoolExecutor(MAX_PARALLEL)
+    # The stack unwinds in reverse, so the connections end before the probes are deleted.
+    stack.callback(pool.shutdown, cancel_futures=True)
+
+    jobs = {}
+    control_jobs = {}
+    for target in targets:
+        for probe in sources:
+            if probe.tenant is not target.control.tenant:
+                jobs[probe, target] = pool.submit(_dial, probe, target, deadline)
+        control_jobs[target] = pool.submit(_dial, target.control, target, deadline)
+
+    for (probe, target), job in jobs.items():
+        control = control_jobs[target]
+        yield ProbedConnection(
+            sources[probe], target, result=job.result(), control=control.result()
+        )
+
+
 def _dial(probe: ClientPod, target: Target, deadline: clock.Deadline) -> ProbeResult:
     """Connects from a probe to a target. A success counts only if a port without a server does not answer too."""
     if deadline.passed:
@@ -192,36 +208,47 @@ def _dial(probe: ClientPod, target: Target, deadline: clock.Deadline) -> ProbeRe
     return result
 
 
-def _judge_connection(
-    judge: Judge,
-    rules: Rules,
-    source: Pod,
-    target: Target,
-    results: tuple[ProbeResult, ProbeResult],
-) -> None:
-    """Judges a connection between tenants. ``results`` are its own, and that from the target's namespace."""
-    result, control = results
+def _judge_connection(judge: Judge, rules: Rules, connection: ProbedConnection) -> None:
+    """Reports a connection between tenants. A blocked one passes only if its control is open."""
+    source = connection.source
+    target = connection.target
+    outcome = connection.result.outcome
     judge = about_namespace(judge, target.pod.namespace.name, *namespaces_of([source]))
     subject = f"{source.namespace.name} → {target.name}"
-    visitors = target.control.tenant.expects.visitors
-    if any(visitor.port == target.port and is_visitor(source, visitor) for visitor in visitors):
+
+    if _is_expected(source, target):
         judge.skipped(subject, "the tenant expects this visitor")
-    elif result.outcome.through:
-        decision = rules.evaluator().evaluate(source, target.pod, TCP, target.port)
-        policies = "as the policies allow" if decision else "although the policies forbid it"
-        enforce = "make the network plugin enforce NetworkPolicies; check its own kinds of policies as well"
-        text = f"open, {policies}: {'; '.join(decision.why)}"
-        overruling = rules.overruling(source, target.pod, allowed=bool(decision))
-        if overruling:
-            text += f"; not evaluated: {unevaluated.names(overruling)}"
-            enforce = f"check whether {unevaluated.names(overruling)} allows the connection; if not, {enforce}"
-        judge.failed(subject, seen=text, remedy="" if decision else enforce, code="connection-open")
-    elif not (result.outcome.known and control.outcome.known):
-        unobserved = control if result.outcome.known else result
-        judge.inconclusive(subject, f"not observed: {unobserved.detail}")
-    elif control.outcome.through:
-        judge.passed(subject, f"{result.outcome}, and open from its own namespace")
+    elif outcome.through:
+        _report_open(judge, rules, subject, source, target)
+    elif not outcome.known:
+        judge.inconclusive(subject, f"not observed: {connection.result.detail}")
+    elif not connection.control.outcome.known:
+        judge.inconclusive(subject, f"not observed: {connection.control.detail}")
+    elif connection.control.outcome.through:
+        judge.passed(subject, f"{outcome}, and open from its own namespace")
     else:
-        judge.skipped(
-            subject, f"{result.outcome}, but from its own namespace too, so nothing is proved"
-        )
+        judge.skipped(subject, f"{outcome}, but from its own namespace too, so nothing is proved")
+
+
+def _is_expected(source: Pod, target: Target) -> bool:
+    """Returns whether the target's tenant declares the source as a visitor of that port."""
+    visitors = target.control.tenant.expects.visitors
+    return any(visitor.port == target.port and is_visitor(source, visitor) for visitor in visitors)
+
+
+def _report_open(judge: Judge, rules: Rules, subject: str, source: Pod, target: Target) -> None:
+    """Reports an open connection, and whether the policies or their enforcement are at fault."""
+    decision = rules.evaluator().evaluate(source, target.pod, TCP, target.port)
+    policies = "as the policies allow" if decision else "although the policies forbid it"
+    seen = f"open, {policies}: {'; '.join(decision.why)}"
+    enforce = (
+        "make the network plugin enforce NetworkPolicies; check its own kinds of policies as well"
+    )
+
+    overruling = rules.overruling(source, target.pod, allowed=bool(decision))
+    if overruling:
+        names = unevaluated.names(overruling)
+        seen += f"; not evaluated: {names}"
+        enforce = f"check whether {names} allows the connection; if not, {enforce}"
+
+    judge.failed(subject, seen, remedy="" if decision else enforce, code="connection-open")

@@ -85,11 +85,11 @@ POD_PORTS = tuple((protocol, port) for port in PORTS for protocol in (TCP, UDP))
 class Survey:
     """The results of a survey.
 
-    ``ground`` holds the probe pods. ``owner`` maps a namespace to its tenant, and ``outside`` is the namespace that
+    ``owner`` maps a namespace to its tenant, and ``outside`` is the namespace that
     has none. ``lifted`` is the last round with the policies lifted, and ``settled`` the last with them enforced.
     """
 
-    ground: ProbePods
+    probes: ProbePods
     rules: Rules
     owner: Mapping[str, str]
     outside: str
@@ -151,7 +151,7 @@ def survey(
     connections = list(dict.fromkeys(connections))
     # These are probed apart from the others, because each takes seconds; see `SLOW`.
     tcp_dns = dns_connections(cluster, tenant_pods, TCP)
-    prober = probes.eyes()
+    prober = probes.prober()
 
     allow_all(cluster, owner, probes.mark)
     try:
@@ -268,13 +268,13 @@ def create_visitor_namespaces(
 
 
 def destinations(
-    ground: ProbePods, declared: Sequence[Destination], sources: Sequence[Pod]
+    probes: ProbePods, declared: Sequence[Destination], sources: Sequence[Pod]
 ) -> list[Cell]:
     """Lists the connections from each source to its declared external destinations. If a probe pod stands in for one,
     it echoes the nonce."""
     connections: list[Cell] = []
     for destination in declared:
-        host = next((p for p in ground.host if p.ip == destination.address), None)
+        host = next((p for p in probes.host if p.ip == destination.address), None)
         description = f"{destination.name} at {destination.address}"
         target: Place = (
             host if host and destination.stand_in else Address(destination.address, description)
@@ -287,30 +287,30 @@ def destinations(
 
 
 def pod_connections(
-    ground: ProbePods,
+    probes: ProbePods,
     owner: Mapping[str, str],
     visitors: Mapping[str, Visitor],
     routes: Sequence[Route],
 ) -> list[Cell]:
     """Lists the connections between all pods over every route. The outsiders' Services also have node ports. Visitors
     are only sources, never targets."""
-    residents = [pod for pod in ground.every if pod.namespace.name not in visitors]
-    tenant_pods = [pod for pod in ground.every if pod.namespace.name in owner]
-    visitor_pods = [pod for pod in ground.every if pod.namespace.name in visitors]
+    residents = [pod for pod in probes.every if pod.namespace.name not in visitors]
+    tenant_pods = [pod for pod in probes.every if pod.namespace.name in owner]
+    visitor_pods = [pod for pod in probes.every if pod.namespace.name in visitors]
 
-    connections = _between_residents(ground, residents, routes)
-    connections += cells(tenant_pods, _host_listeners(ground))
-    connections += cells(visitor_pods, [_tcp_listener(ground, pod) for pod in tenant_pods])
-    connections += cells(residents, [Listener(pod, ((SCTP, SCTP_PORT),)) for pod in ground.sctp])
+    connections = _between_residents(probes, residents, routes)
+    connections += cells(tenant_pods, _host_listeners(probes))
+    connections += cells(visitor_pods, [_tcp_listener(probes, pod) for pod in tenant_pods])
+    connections += cells(residents, [Listener(pod, ((SCTP, SCTP_PORT),)) for pod in probes.sctp])
     return connections
 
 
 def _between_residents(
-    ground: ProbePods, residents: Sequence[Pod], routes: Sequence[Route]
+    probes: ProbePods, residents: Sequence[Pod], routes: Sequence[Route]
 ) -> list[Cell]:
-    listeners = [Listener(pod, POD_PORTS, ground.before(pod)[:1]) for pod in residents]
+    listeners = [Listener(pod, POD_PORTS, probes.before(pod)[:1]) for pod in residents]
     connections = []
-    for cell in cells(residents, listeners, routes=routes, nodes=ground.nodes):
+    for cell in cells(residents, listeners, routes=routes, nodes=probes.nodes):
         if cell.source.same(cell.target):
             continue
 
@@ -321,13 +321,13 @@ def _between_residents(
     return connections
 
 
-def _host_listeners(ground: ProbePods) -> list[Listener]:
-    ports = tuple((protocol, port) for port in ground.outer[:2] for protocol in (TCP, UDP))
-    return [Listener(pod, ports, what=f"a server outside, on {pod.node}") for pod in ground.host]
+def _host_listeners(probes: ProbePods) -> list[Listener]:
+    ports = tuple((protocol, port) for port in probes.outer[:2] for protocol in (TCP, UDP))
+    return [Listener(pod, ports, what=f"a server outside, on {pod.node}") for pod in probes.host]
 
 
-def _tcp_listener(ground: ProbePods, pod: Pod) -> Listener:
-    return Listener(pod, tuple((TCP, port) for port in ground.served[pod.namespace.name]))
+def _tcp_listener(probes: ProbePods, pod: Pod) -> Listener:
+    return Listener(pod, tuple((TCP, port) for port in probes.served[pod.namespace.name]))
 
 
 def infrastructure(cluster: ConnectedCluster, sources: Sequence[Pod]) -> list[Cell]:
@@ -421,6 +421,6 @@ def remove_allow_all(cluster: ConnectedCluster, namespaces: Mapping[str, str]) -
 def clear(cluster: ConnectedCluster, survey: Survey) -> None:
     """Deletes everything that the survey created."""
     remove_allow_all(cluster, survey.owner)
-    survey.ground.clear()
+    survey.probes.clear()
     for namespace in (survey.outside, *survey.visitors):
         cluster.delete_namespace(namespace, wait=False)

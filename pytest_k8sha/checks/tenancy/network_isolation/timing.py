@@ -40,11 +40,11 @@ MAX_TIMED_POLICIES = 8
 
 @dataclass(frozen=True)
 class PolicyTiming:
-    """The timing of one policy. The connection ``way`` depends only on it, and ``towards`` is its effect. ``problem``
+    """The timing of one policy. ``connection`` depends only on it, and ``towards`` is its effect. ``problem``
     is the reason why a time could not be measured."""
 
     policy: str
-    way: Cell
+    connection: Cell
     towards: Expected
     written: Enforced | None = None
     removed: Enforced | None = None
@@ -58,7 +58,7 @@ class PolicyTiming:
             ("written", self.written, self.towards),
         )
         return [
-            f"{change}: {time}, and {self.way} was not {towards}"
+            f"{change}: {time}, and {self.connection} was not {towards}"
             for change, time, towards in changes
             if time and time.probes and time.hi is None
         ]
@@ -79,7 +79,7 @@ class PolicyTiming:
                 {
                     "policy": self.policy,
                     "change": change,
-                    "way": str(self.way),
+                    "way": str(self.connection),
                     "until it is": str(towards),
                     "after at least (s)": round(time.lo, 3),
                     "after at most (s)": at_most,
@@ -125,7 +125,7 @@ def _judge_timing(judge: Judge, rules: Rules, timed: PolicyTiming) -> None:
         return
 
     late = "; ".join(timed.late)
-    overruling = rules.overruling(timed.way.source, timed.way.target, allowed=True)
+    overruling = rules.overruling(timed.connection.source, timed.connection.target, allowed=True)
     if late and overruling:
         # The other policy may be what kept the connection from changing.
         reason = f"{late}; not evaluated: {unevaluated.names(overruling)}"
@@ -195,8 +195,8 @@ def _touches(cell: Cell, namespace: str) -> bool:
 
 def _time(survey: Survey, policy: Policy, connection: Cell, towards: Expected) -> PolicyTiming:
     """Deletes a policy and creates it again, and times both changes on one connection."""
-    policies = survey.ground.cluster.resource(written.API_VERSION, "NetworkPolicy")
-    agent = Agent(survey.ground.cluster.client, connection.source, CONTROL)
+    policies = survey.probes.cluster.resource(written.API_VERSION, "NetworkPolicy")
+    agent = Agent(survey.probes.cluster.client, connection.source, CONTROL)
     probe_timeout = probe_timeout_after(survey.lifted.table.seen)
 
     watch = partial(stopwatch, agent, connection, probe_timeout=probe_timeout, longest=CONVERGENCE)

@@ -141,7 +141,7 @@ class ProbePods:
             servers += [Server(pod, f"p{port}") for port in self.outer]
         return servers + [Server(pod, "sctp") for pod in self.sctp]
 
-    def eyes(self) -> ConnectivityProber:
+    def prober(self) -> ConnectivityProber:
         """Returns a prober that sends from these pods, and reads their logs."""
         return ConnectivityProber(self.cluster.client, self.servers(), control=CONTROL)
 
@@ -230,13 +230,13 @@ def prepare(
     )
 
 
-def serve_sctp(ground: ProbePods, namespaces: Iterable[str]) -> dict[str, str]:
+def serve_sctp(probes: ProbePods, namespaces: Iterable[str]) -> dict[str, str]:
     """Adds SCTP servers if every node's kernel supports SCTP. Otherwise returns the first node that does not, with its
     agent's error. Support is tested first, by connecting to a closed port, because a server that cannot listen would
     crash-loop."""
-    for pod in {pod.node: pod for pod in ground.every}.values():
+    for pod in {pod.node: pod for pod in probes.every}.values():
         try:
-            message = _sctp_error(Agent(ground.cluster.client, pod, CONTROL))
+            message = _sctp_error(Agent(probes.cluster.client, pod, CONTROL))
             supported = "refused" in message
         except (RequestError, ValueError, WaitTimeout) as error:
             message, supported = str(error), False
@@ -245,22 +245,22 @@ def serve_sctp(ground: ProbePods, namespaces: Iterable[str]) -> dict[str, str]:
             # One is enough, and an agent that never answers costs a minute.
             return {pod.node: message}
 
-    image = image_of(ground.cluster)
-    pods = ground.cluster.resource("v1", "Pod")
+    image = image_of(probes.cluster)
+    pods = probes.cluster.resource("v1", "Pod")
     mark = nonce("sctp")
     namespaces = list(namespaces)
     for namespace in namespaces:
-        for number, node in enumerate(ground.nodes):
+        for number, node in enumerate(probes.nodes):
             labels = {
-                **ground.pods[namespace][0].labels,
+                **probes.pods[namespace][0].labels,
                 LABEL: mark,
                 f"{LABEL}-pod": f"sctp-{number}",
             }
             body = pod_with([_sctp_container(image)], f"{mark}-{number}", labels, node.node)
             pods.create(body, namespace)
 
-    ready = _await(ground.cluster, mark, namespaces, len(namespaces) * len(ground.nodes), image)
-    ground.sctp = [Pod.of(p, ground.namespaces[p["metadata"]["namespace"]]) for p in ready]
+    ready = _await(probes.cluster, mark, namespaces, len(namespaces) * len(probes.nodes), image)
+    probes.sctp = [Pod.of(p, probes.namespaces[p["metadata"]["namespace"]]) for p in ready]
     return {}
 
 

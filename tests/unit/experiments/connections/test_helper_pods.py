@@ -224,7 +224,7 @@ def probes() -> Any:
         pods={
             name: [Pod("probe", namespace, "192.0.2.2")] for name, namespace in namespaces.items()
         },
-        eyes=lambda: SimpleNamespace(logs=lambda *_: ({}, {})),
+        prober=lambda: SimpleNamespace(logs=lambda *_: ({}, {})),
     )
 
 

@@ -121,8 +121,8 @@ def test_an_agent_that_does_not_listen_yet_says_nothing_of_sctp(
 
     monkeypatch.setattr(Agent, "get", get)
     cluster: Any = SimpleNamespace(client=None)
-    ground = ProbePods(cluster, "probe", [], {}, {"acme": [WEB]}, {})
-    assert serve_sctp(ground, ["acme"]) == {"n1": "sctp dial failed. err:protocol not supported"}
+    probes = ProbePods(cluster, "probe", [], {}, {"acme": [WEB]}, {})
+    assert serve_sctp(probes, ["acme"]) == {"n1": "sctp dial failed. err:protocol not supported"}
 
 
 def test_any_answer_proves_a_connection_where_nothing_can_echo() -> None:

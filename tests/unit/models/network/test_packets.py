@@ -96,12 +96,12 @@ def surveyed(
         unliftable=unliftable(rules, control),
     )
     settled = Settled(table, True, 2, 0.0, 1.0, 1.0, [1.0])
-    ground: Any = SimpleNamespace(
+    probes: Any = SimpleNamespace(
         nodes=[NODE1, NODE2], pods=PROBES, namespaces=SPACES, host=[], every=pods, sctp=[]
     )
     tenants = [Tenant(None, name, (name,), {}) for name in TENANTS]  # type: ignore[arg-type]
     return Survey(
-        ground,
+        probes,
         rules,
         {name: name for name in TENANTS},
         "outside",
@@ -218,9 +218,8 @@ def test_a_probe_in_an_existing_tenant_names_the_policy_that_may_allow_it() -> N
     control: Any = SimpleNamespace(tenant=Tenant(None, "globex", ("globex",), {}))  # type: ignore[arg-type]
     target = probed_connections.Target("globex/db", PROBES["globex"][0], 5432, control)
     judge, result = Judge(), ProbeResult(ConnectionOutcome.OPEN)
-    probed_connections._judge_connection(
-        judge, rules_of(*isolated(), *CILIUM), PROBES["acme"][0], target, (result, result)
-    )
+    connection = probed_connections.ProbedConnection(PROBES["acme"][0], target, result, result)
+    probed_connections._judge_connection(judge, rules_of(*isolated(), *CILIUM), connection)
     (finding,) = judge.findings
     assert finding.verdict is FAILED
     assert "CiliumNetworkPolicy" in finding.remedy

@@ -51,13 +51,13 @@ def surveyed(
         {"expects": {"labels": {"tenant": "x"}, "visitors": [VISITOR]}}
     )
     tenants = [Tenant(None, of[0], of, {}, spec=order) for of in (spaces, ("globex",))]  # type: ignore[arg-type]
-    ground = SimpleNamespace(
+    probes = SimpleNamespace(
         nodes=[NODE1, NODE2], pods=probes, namespaces=known, host=[], every=[], sctp=[]
     )
     settled = SimpleNamespace(stable=True, table=Table({}, {}))
     owner = {one.namespace: one.name for one in tenants}
     rules = Rules([*good("acme"), *good("globex"), *more])
-    return Survey(ground, rules, owner, "outside", [], settled, settled, tenants=tenants)  # type: ignore[arg-type]
+    return Survey(probes, rules, owner, "outside", [], settled, settled, tenants=tenants)  # type: ignore[arg-type]
 
 
 def messages_of(check: Any, survey: Any) -> str:

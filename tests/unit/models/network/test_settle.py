@@ -36,7 +36,7 @@ DOOR = cells([OTHER], [Listener(WEB, (("TCP", 10250),), ask=Ask.HTTP)])[0]
 
 
 class Script:
-    """Eyes that see one outcome after the other, and the last one for ever. Each look takes so many ``seconds``."""
+    """A prober that sees one outcome after the other, and the last one for ever. Each look takes ``seconds``."""
 
     def __init__(self, *outcomes: ConnectionOutcome, seconds: float = 0.0) -> None:
         self.outcomes, self.seconds = list(outcomes), seconds
@@ -49,7 +49,7 @@ class Script:
         return dict.fromkeys(ways, ProbeResult(now))
 
 
-def _eyes(*outcomes: ConnectionOutcome) -> ConnectivityProber:
+def _prober(*outcomes: ConnectionOutcome) -> ConnectivityProber:
     return cast("ConnectivityProber", Script(*outcomes))
 
 
@@ -65,7 +65,7 @@ def _eyes(*outcomes: ConnectionOutcome) -> ConnectivityProber:
 def test_the_control_waits_for_a_way_that_does_not_work_yet(first: ConnectionOutcome) -> None:
     """A server that does not listen yet refuses; taken for a control, that would prove no block later."""
     found = settle(
-        _eyes(first, ConnectionOutcome.OPEN),
+        _prober(first, ConnectionOutcome.OPEN),
         {WAY: Promise(Expected.OPEN, ())},
         agreeing=1,
         timeout=60,
@@ -77,7 +77,7 @@ def test_the_control_does_not_wait_for_what_does_not_count() -> None:
     """Nothing need answer at a kubelet's port."""
     promises = {DOOR: Promise(Expected.OPEN, ())}
     found = settle(
-        _eyes(ConnectionOutcome.REFUSED),
+        _prober(ConnectionOutcome.REFUSED),
         promises,
         agreeing=1,
         timeout=60,
@@ -89,7 +89,7 @@ def test_the_control_does_not_wait_for_what_does_not_count() -> None:
 def test_the_control_ends_at_its_deadline() -> None:
     """A way that never works is told as it is, and nothing is made of it."""
     found = settle(
-        _eyes(ConnectionOutcome.REFUSED), {WAY: Promise(Expected.OPEN, ())}, agreeing=1, timeout=0
+        _prober(ConnectionOutcome.REFUSED), {WAY: Promise(Expected.OPEN, ())}, agreeing=1, timeout=0
     )
     assert found.hi is None
     assert found.table.closed == [WAY]
@@ -99,7 +99,7 @@ def test_policies_in_force_may_close_a_name_server() -> None:
     """With a control at hand, a name that is not resolved is what the policies make of it, and is not waited for."""
     lifted = {WAY: ProbeResult(ConnectionOutcome.OPEN)}
     found = settle(
-        _eyes(ConnectionOutcome.NO_NAME),
+        _prober(ConnectionOutcome.NO_NAME),
         {WAY: Promise(Expected.OPEN, ())},
         lifted=lifted,
         timeout=60,
@@ -109,10 +109,10 @@ def test_policies_in_force_may_close_a_name_server() -> None:
 
 def test_a_look_that_shows_all_kept_is_given_another_one(fake_clock: None) -> None:
     """A busy machine takes so long for each look that the time is over when the first good one comes."""
-    eyes = Script(ConnectionOutcome.OPEN, ConnectionOutcome.BLOCKED, seconds=25)
+    prober = Script(ConnectionOutcome.OPEN, ConnectionOutcome.BLOCKED, seconds=25)
     lifted = {WAY: ProbeResult(ConnectionOutcome.OPEN)}
     found = settle(
-        cast("ConnectivityProber", eyes),
+        cast("ConnectivityProber", prober),
         {WAY: Promise(Expected.BLOCKED, ())},
         lifted=lifted,
         timeout=20,
@@ -124,15 +124,15 @@ def test_a_look_that_shows_all_kept_is_given_another_one(fake_clock: None) -> No
 
 def test_the_probe_timeout_grows_and_never_shrinks() -> None:
     """A pod that is known to answer late is waited for as long at the next look, and is no measure for the others."""
-    eyes = Script(ConnectionOutcome.BLOCKED, ConnectionOutcome.BLOCKED, ConnectionOutcome.OPEN)
+    prober = Script(ConnectionOutcome.BLOCKED, ConnectionOutcome.BLOCKED, ConnectionOutcome.OPEN)
     settle(
-        cast("ConnectivityProber", eyes),
+        cast("ConnectivityProber", prober),
         {WAY: Promise(Expected.OPEN, ())},
         agreeing=1,
         timeout=60,
         probe_timeout=4.5,
     )
-    assert eyes.timeouts == [4.5, 4.5, 4.5]
+    assert prober.timeouts == [4.5, 4.5, 4.5]
     slow = cells([OTHER], [Listener(WEB, (("TCP", 53),), ask=Ask.SLOW)])[0]
     assert (
         probe_timeout_after(

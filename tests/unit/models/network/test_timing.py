@@ -91,7 +91,7 @@ def test_probes_without_a_result_are_no_failure(
     policies = SimpleNamespace(get=lambda *_: {"metadata": {"name": "p"}, "spec": {}})
     cluster = SimpleNamespace(client=None, resource=lambda *_: policies)
     lifted = SimpleNamespace(table=SimpleNamespace(seen={}))
-    survey: Any = SimpleNamespace(ground=SimpleNamespace(cluster=cluster), lifted=lifted)
+    survey: Any = SimpleNamespace(probes=SimpleNamespace(cluster=cluster), lifted=lifted)
     found = timing._time(survey, ALLOW, WAYS[0], Expected.OPEN)
     assert bool(found.late) is late
     assert bool(found.problem) is not late
