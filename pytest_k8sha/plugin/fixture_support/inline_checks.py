@@ -96,17 +96,24 @@ def _test_file(check_id: str) -> Path:
 
 @dataclass
 class SuiteFixtures:
-    """Supplies the arguments of one check. ``request`` is that of the calling test, and ``stack`` gets the teardown."""
+    """Supplies the arguments of one check. ``request`` is that of the calling test, and ``stack`` gets the teardown.
+
+    It is also the check's own ``request``. pytest's would give it the ``namespaces`` of the calling test's project,
+    and none of the suite's fixtures.
+    """
 
     request: pytest.FixtureRequest
     fixtures: Mapping[str, Callable[..., Any]]
     values: dict[str, Any]
     stack: ExitStack
 
-    def value(self, name: str) -> Any:
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self.request, name)
+
+    def getfixturevalue(self, name: str) -> Any:
         """Returns a fixture's value: a given one, else that of the suite's own fixture, else that of pytest's."""
         if name == "request":
-            return self.request
+            return self
         if name in self.values:
             return self.values[name]
 
@@ -121,9 +128,9 @@ class SuiteFixtures:
         for marker in getattr(function, "pytestmark", ()):
             if marker.name == "usefixtures":
                 for name in marker.args:
-                    self.value(name)
+                    self.getfixturevalue(name)
 
-        arguments = {name: self.value(name) for name in _fixture_names(function)}
+        arguments = {name: self.getfixturevalue(name) for name in _fixture_names(function)}
         if not inspect.isgeneratorfunction(function):
             return function(**arguments)
 

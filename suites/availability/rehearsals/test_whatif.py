@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import closing
-from functools import cache
 from typing import TYPE_CHECKING
 
 import pytest
@@ -60,18 +59,9 @@ def primaries(_k8sha: Session, cluster: Cluster, whatif: WhatIf) -> rehearsed_st
 
 
 @pytest.fixture
-def start_sweep(
-    _k8sha: Session, cluster: Cluster, _copies: Copies | None, sweeps: rehearsed_losses.Sweeps
-) -> Callable[[], Sweep]:
-    """Like ``sweep``, for a check that seldom needs the copy. That check opts in through ``primaries``."""
-    from pytest_k8sha.whatif.plugin.copy_lifecycle import copies_of
-
-    @cache
-    def start() -> Sweep:
-        copies_of(_k8sha).install(cluster)
-        return (_copies or sweeps).of(cluster)
-
-    return start
+def start_sweep(request: pytest.FixtureRequest) -> Callable[[], Sweep]:
+    """Like ``sweep``, for a check that seldom needs the copy."""
+    return lambda: request.getfixturevalue("sweep")
 
 
 @pytest.fixture(scope="session")

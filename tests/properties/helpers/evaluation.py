@@ -92,7 +92,7 @@ class RecordedCase:
         suite = inline_checks.SuiteFixtures(outer, fixtures, values, stack)
         try:
             if check.spec.requires:
-                cluster = suite.value("cluster")
+                cluster = suite.getfixturevalue("cluster")
                 _require_capabilities(cluster, cluster.name, check.spec.requires)
             suite.call(check.function)
         except K8shaError as caught:
