@@ -456,9 +456,12 @@ def chaos(
                 chaos.run("restart-scheduler.yaml")
     """
     from pytest_k8sha.api.chaos import chaos_on
+    from pytest_k8sha.plugin.fixture_support import chaos_arguments
     from pytest_k8sha.plugin.fixture_support.running_test import KEY
 
-    return chaos_on(cluster, request.config.stash[KEY].test)
+    test = request.config.stash[KEY].test
+    test.chaos.wanted = chaos_arguments.read(request.node)  # a fixture may have added the marker
+    return chaos_on(cluster, test)
 
 
 @pytest.fixture(scope="session")

@@ -41,7 +41,11 @@ class ChaosMarker:
             yield
             return
 
+        from pytest_k8sha.plugin.fixture_support import chaos_arguments
+
         state = self._test.chaos
+        state.wanted = chaos_arguments.read(item)  # a fixture may have added the marker
+
         with ExitStack() as stack:
             if not state.has_fixture:
                 stack.enter_context(self._running_marker(item, state, case.cluster))

@@ -75,9 +75,8 @@ class RunningTestHooks:
         test.shares_clusters = (
             self._session.role == "worker" and needs_of(item).impact is not Impact.DISRUPT
         )
-        test.undoes_tenant_changes = (
-            case is not None and not case.is_bundled
-        )  # those clean up themselves
+        # Bundled checks clean up themselves.
+        test.undoes_tenant_changes = case is not None and not case.is_bundled
 
         compare = self._session.options.chaos_control
         test.chaos = ChaosState(
