@@ -54,6 +54,9 @@ EXAMPLE = re.compile(r"::\n((?:\n+ {4}.*)+)")
 WIDTH = 80
 """A longer signature has one parameter on each line."""
 
+PRIVATE = ":meta private:"
+"""Sphinx's mark for a member that other packages need, and that is no part of the API."""
+
 Definition = ast.ClassDef | ast.FunctionDef | ast.Assign | ast.AnnAssign
 
 
@@ -168,8 +171,8 @@ def _describe(name: str, value: Any) -> list[str]:
     header = f"class {name}({', '.join(bases)})".replace("(object)", "").replace("()", "")
     if is_dataclass(value):
         header = f"@dataclass\n{header}"
-    constructor = members.get("__init__", members.get("__new__", (None, "")))[0]
-    if isinstance(constructor, ast.FunctionDef):
+    constructor, about_constructor = members.get("__init__", members.get("__new__", (None, "")))
+    if isinstance(constructor, ast.FunctionDef) and PRIVATE not in about_constructor:
         signature = _code(
             f"{header}:\n    def {constructor.name}", _parameters(constructor), ": ..."
         )
@@ -238,7 +241,7 @@ def _class_members(
 def _members(members: dict[str, tuple[Definition, str]], prefix: str = "") -> Iterator[str]:
     """One list item for each public member."""
     for name, (node, text) in members.items():
-        if name.startswith("_") and name != "__call__":
+        if (name.startswith("_") and name != "__call__") or PRIVATE in text:
             continue
         item = f"- `{prefix}{_member(name, node)}`"
         if text:

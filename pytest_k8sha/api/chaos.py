@@ -88,6 +88,10 @@ class Chaos:
     """
 
     def __init__(self, cluster: ConnectedCluster, test: RunningTest) -> None:
+        """Only `chaos_on` calls this.
+
+        :meta private:
+        """
         self.cluster = cluster
         self.requested = wanted = test.chaos.wanted
         self._test = test

@@ -295,7 +295,10 @@ class ConnectedCluster(Verbs):
 
     @cached_property
     def injected_faults(self) -> list[InjectedFault]:
-        """The faults that this process has injected, and what they hit. A measurement needs one during its block."""
+        """The faults that this process has injected, and what they hit. A measurement needs one during its block.
+
+        :meta private:
+        """
         return []
 
     @cached_property
