@@ -145,6 +145,10 @@ def _attempts(
 ) -> list[Attempt]:
     """Returns the result of each container of a client pod that has ended. ``arrived`` has the nonces that the
     servers logged, and ``unread`` the servers whose log could not be read."""
+    # The positive control of one namespace proves nothing about the pods of another.
+    namespace, _, _ = name.partition("/")
+    source = f"{namespace} on {node}"
+
     attempts = []
     states = {status["name"]: status.get("state", {}) for status in container_statuses(pod)}
     for container, (target, protocol, token) in tries.items():
@@ -163,8 +167,8 @@ def _attempts(
             through = False
 
         subject = f"new pod {name} on {node} → {target}, {protocol}"
-        connection = (node, str(target), protocol)
-        identity = f"{name.partition('/')[0]} on {node} → {target}, {protocol}"
+        connection = (source, str(target), protocol)
+        identity = f"{source} → {target}, {protocol}"
         detail = detail or f"exited with code {ended.get('exitCode')}"
         attempts.append(
             Attempt(subject, connection, through, detail, identity, target.namespace.name)

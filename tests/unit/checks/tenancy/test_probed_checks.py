@@ -6,7 +6,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from pytest_k8sha.checks.tenancy.network_isolation import pod_startup_window, probed_connections
+from pytest_k8sha.checks.tenancy.network_isolation import (
+    new_pods,
+    pod_startup_window,
+    probed_connections,
+)
 from pytest_k8sha.checks.tenancy.network_isolation.new_pods import Attempt
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
@@ -56,6 +60,17 @@ def test_a_new_pod_is_probed_without_and_then_with_policies(monkeypatch, lifted,
         "probe 2",
     ]
     assert judge.conclude()[0] is verdict
+
+
+def test_the_positive_control_of_one_tenant_does_not_count_for_another():
+    tries = {"tcp-0": (Pod("probe", Namespace("outside"), "192.0.2.1"), "TCP", "nonce")}
+
+    def connection_of(client):
+        (attempt,) = new_pods._attempts(client, "n1", tries, {}, {}, {})
+        return attempt.connection
+
+    assert connection_of("shop/first-a") == connection_of("shop/first-b")
+    assert connection_of("shop/first-a") != connection_of("bank/first-a")
 
 
 @dataclass(eq=False)
