@@ -8,7 +8,6 @@ import sys
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import KW_ONLY, dataclass, field, replace
 from functools import update_wrapper
-from inspect import signature
 from pathlib import Path
 from types import FunctionType
 from typing import TYPE_CHECKING, Any, Literal, cast, get_args
@@ -16,6 +15,7 @@ from typing import TYPE_CHECKING, Any, Literal, cast, get_args
 from pytest_k8sha.core.catalogue.tags import FaultTrial, Tag
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Impact, Severity
+from pytest_k8sha.core.runtime.signatures import signature_of
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.upgrade import node_ids
 
@@ -197,7 +197,8 @@ def check[F: Callable[..., Any]](
     )
 
     def mark(function: F) -> F:
-        setattr(function, ATTRIBUTE, replace(spec, fixtures=tuple(signature(function).parameters)))
+        fixtures = tuple(signature_of(function).parameters)
+        setattr(function, ATTRIBUTE, replace(spec, fixtures=fixtures))
         return function
 
     return mark

@@ -13,6 +13,7 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.assertions.answers import YesOrNo
 from pytest_k8sha.core.assertions.condition_source import expression
 from pytest_k8sha.core.errors import Inconclusive, UsageError
+from pytest_k8sha.core.runtime.signatures import signature_of
 from pytest_k8sha.core.text import one_line
 
 __tracebackhide__ = True  # pytest shows the test's line, not this module's frames
@@ -136,7 +137,7 @@ def _validate(function: object) -> None:
         )
 
     try:
-        inspect.signature(function).bind()
+        signature_of(function).bind()
     except TypeError:
         problem = "an invariant is called without arguments"
         raise UsageError(problem, value=expression(function), remedy=_USAGE) from None

@@ -13,6 +13,7 @@ from pytest_k8sha.clusters.kube.streaming.execute import ExecResult, recorded_co
 from pytest_k8sha.clusters.verbs.replica_choice import preferring
 from pytest_k8sha.core.errors import ImpactRefused, NodesSimulated, UsageError
 from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.runtime.signatures import signature_of
 from pytest_k8sha.core.safety.free_text import mask_output
 from pytest_k8sha.experiments.writes.data_loss.writes import Record, WriteOutcome
 from pytest_k8sha.experiments.writes.store import ClusterStore, StoreUnavailable
@@ -157,7 +158,7 @@ def require_function(function: object, name: str, *parameters: str) -> None:
         raise _not_synchronous(name)
 
     try:
-        inspect.signature(function).bind(*parameters)
+        signature_of(function).bind(*parameters)
     except (TypeError, ValueError) as error:
         problem = f"the {name} function cannot be called as {expected}: {error}"
         raise UsageError(problem, remedy=remedy) from None

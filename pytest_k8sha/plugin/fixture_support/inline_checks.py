@@ -24,6 +24,7 @@ from pytest_k8sha.core.catalogue.system_checks import INDEX_FILE, built_in_nodes
 from pytest_k8sha.core.catalogue.tags import Tag
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, UsageError, WaitTimeout
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.runtime.signatures import signature_of
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.verdicts.judge import Judge, add_table_rows
 from pytest_k8sha.core.wait import eventually
@@ -143,7 +144,7 @@ def _fixture_names(function: Callable[..., Any]) -> list[str]:
     """Returns the parameters that pytest would fill with fixtures: the named ones without a default."""
     return [
         name
-        for name, parameter in inspect.signature(function).parameters.items()
+        for name, parameter in signature_of(function).parameters.items()
         if parameter.default is parameter.empty
         and parameter.kind in {parameter.POSITIONAL_OR_KEYWORD, parameter.KEYWORD_ONLY}
     ]

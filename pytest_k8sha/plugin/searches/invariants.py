@@ -9,6 +9,7 @@ from collections.abc import Generator
 import pytest
 
 from pytest_k8sha.core.errors import Inconclusive, UsageError
+from pytest_k8sha.core.runtime.signatures import signature_of
 from pytest_k8sha.experiments.calls.invariants import Invariants, describe_error
 from pytest_k8sha.plugin.item_state import case_of, is_search
 
@@ -39,7 +40,7 @@ def _require_declared(item: pytest.Item) -> None:
         return
 
     function = inspect.unwrap(item.function)
-    if "invariant" not in inspect.signature(function).parameters:
+    if "invariant" not in signature_of(function).parameters:
         return
 
     # A test that does refer to it may declare an invariant for only some of its parameters.
