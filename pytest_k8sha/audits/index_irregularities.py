@@ -5,10 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.audits.irregularity import Irregularity, days_text
+from pytest_k8sha.audits.irregularity import Irregularity, RunCounts, days_text
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.core.text import plural
 from pytest_k8sha.results.labels import listed
 
 if TYPE_CHECKING:
@@ -30,7 +29,9 @@ NIGHT_STATES: dict[State, tuple[str, str]] = {
 def of(summary: Summary) -> list[Irregularity]:
     """Returns the irregularities of the indexes, and then those of the drills and of the nights."""
     return [
-        *_indexes(summary),
+        *_damaged_indexes(summary),
+        *_missing_indexes(summary),
+        *_missing_earlier_runs(summary),
         *_missing_drills(summary),
         *_abandoned_drills(summary),
         *_backdated_drills(summary),
@@ -41,7 +42,7 @@ def of(summary: Summary) -> list[Irregularity]:
     ]
 
 
-def _indexes(summary: Summary) -> Iterator[Irregularity]:
+def _damaged_indexes(summary: Summary) -> Iterator[Irregularity]:
     for index in summary.indexes:
         if index.problems:
             more = f" (and {len(index.problems) - 1} more)" if index.problems[1:] else ""
@@ -53,18 +54,21 @@ def _indexes(summary: Summary) -> Iterator[Irregularity]:
             text = f"The indexes of {index.name} and {other} share entries: one is a copy of the other."
             yield Irregularity("Duplicated store", text, "F")
 
+
+def _missing_indexes(summary: Summary) -> Iterator[Irregularity]:
     without_index = summary.binder.history.index.without_index
     drills = [run for run in summary.cited_runs if run.records[0].path in without_index]
     nights = {run.day for run in summary.nights.runs if run.lacks_index}
-    counts = [plural(len(drills), "drill")] if drills else []
-    counts += [plural(len(nights), "night")] if nights else []
-    if counts:
+    if drills or nights:
         text = (
-            f"The records of {' and '.join(counts)} belong to an index that is gone or could not be written, "
-            "so other runs may be missing."
+            f"The records of {RunCounts(len(drills), len(nights))} belong to an index that is gone or could not be "
+            "written, so other runs may be missing."
         )
         yield Irregularity("Missing index", text, "F")
 
+
+def _missing_earlier_runs(summary: Summary) -> Iterator[Irregularity]:
+    """Yields the runs that a store had when its index began, and has lost."""
     for index in summary.indexes:
         # The index has only their names, so it does not say whether they belong to the period.
         if index.since and index.since >= summary.period.first:
@@ -154,10 +158,9 @@ def _unlisted_drills(summary: Summary) -> Iterator[Irregularity]:
 
 def _nights(summary: Summary) -> Iterator[Irregularity]:
     runs = summary.nights.runs
-    irregular = grouped(
-        ((run.state, run.cluster), run) for run in runs if run.state in NIGHT_STATES
-    )
-    for (state, cluster), of_cluster in irregular.items():
+    irregular = [run for run in runs if run.state in NIGHT_STATES]
+    by_cause = grouped(((run.state, run.cluster), run) for run in irregular)
+    for (state, cluster), of_cluster in by_cause.items():
         kind, cause = NIGHT_STATES[state]
         yield Irregularity(kind, f"On {cluster}, {cause}: {_nights_text(of_cluster)}.", "E")
 

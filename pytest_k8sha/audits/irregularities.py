@@ -34,7 +34,8 @@ def of(summary: Summary, attachments: Mapping[str, str]) -> list[Irregularity]:
     """Returns the irregularities of a period. ``attachments`` has the damaged ones, with the reason."""
     found = [*index_irregularities.of(summary), *_damaged_records(summary)]
     found += [*plan_changes.of(summary), *_schedule(summary)]
-    found += [*_runs(summary), *_simulated_drills(summary), *_nights(summary)]
+    found += [*_runs(summary), *_simulated_drills(summary)]
+    found += [*_unchecked_nights(summary), *_weakly_checked_nights(summary)]
     found += changed_drills.of(summary)
     found += [*_backdated_closures(summary), *_expired_exceptions(summary)]
     found += incident_irregularities.of(summary)
@@ -70,13 +71,11 @@ def _damaged_records(summary: Summary) -> Iterator[Irregularity]:
 
 def _schedule(summary: Summary) -> Iterator[Irregularity]:
     if not summary.services:
-        yield Irregularity(
-            "No scope", "No business impact analysis was found, so no service is listed.", "A"
-        )
+        text = "No business impact analysis was found, so no service is listed."
+        yield Irregularity("No scope", text, "A")
     if not summary.scheduled:
-        yield Irregularity(
-            "No calendar", "No drill is planned for this period, so none can count as missed.", "B"
-        )
+        text = "No drill is planned for this period, so none can count as missed."
+        yield Irregularity("No calendar", text, "B")
 
     for entry in summary.scheduled:
         planned = f"{entry.drill.name}, planned for {entry.drill.date},"
@@ -160,9 +159,8 @@ def _not_passed(summary: Summary, run: DrillResult) -> Irregularity:
 
     days = [entry.closed_by.day for entry in weaknesses if entry.closed_by]
     if len(days) < len(weaknesses):
-        return Irregularity(
-            kind, f"{text} Not all of its findings were closed by a later run.", "D", (run,)
-        )
+        text += " Not all of its findings were closed by a later run."
+        return Irregularity(kind, text, "D", (run,))
 
     closing = {later.id: later for later in map(summary.closing_run, weaknesses) if later}
     text += f" Corrected: a run that passed on {max(days)} closed its findings."
@@ -195,12 +193,11 @@ def _expired_exceptions(summary: Summary) -> Iterator[Irregularity]:
             yield Irregularity("Expired exception", text, "E")
 
 
-def _nights(summary: Summary) -> Iterator[Irregularity]:
+def _unchecked_nights(summary: Summary) -> Iterator[Irregularity]:
     nights = summary.nights
     if not nights.runs:
-        yield Irregularity(
-            "Nights not checked", "No nightly run of this period was found in the records.", "E"
-        )
+        text = "No nightly run of this period was found in the records."
+        yield Irregularity("Nights not checked", text, "E")
 
     other_gaps = [gap for gap in nights.gaps if gap.state not in index_irregularities.NIGHT_STATES]
     by_cause = grouped(((gap.cluster, gap.state), gap) for gap in other_gaps)
@@ -212,6 +209,10 @@ def _nights(summary: Summary) -> Iterator[Irregularity]:
             text += f" The store begins on {nights.oldest_stored}; its retention may have deleted earlier nights."
         yield Irregularity("Nights not checked", text, "E")
 
+
+def _weakly_checked_nights(summary: Summary) -> Iterator[Irregularity]:
+    """Yields why nights prove less than a full check of real nodes."""
+    nights = summary.nights
     if nights.partly_checked:
         count = plural(nights.partly_checked, "checked night")
         text = f"On {count}, some checks were inconclusive, or covered only some namespaces."

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import date, timedelta
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.core.text import plural
 from pytest_k8sha.drills.continuity.period import Period
@@ -26,6 +26,16 @@ class Irregularity:
 
     def __str__(self) -> str:
         return f"{self.kind}: {self.text}"
+
+
+class RunCounts(NamedTuple):
+    drills: int
+    nights: int
+
+    def __str__(self) -> str:
+        """Returns a text such as ``1 drill and 2 nights``, without a count of zero."""
+        counts = {"drill": self.drills, "night": self.nights}
+        return " and ".join(plural(count, noun) for noun, count in counts.items() if count)
 
 
 def days_text(days: Iterable[date]) -> str:

@@ -8,7 +8,7 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.audits import irregularities
+from pytest_k8sha.audits import irregularities, period_answers
 from pytest_k8sha.audits.pack import Pack, sign_and_write
 from pytest_k8sha.audits.period_files import PeriodFiles
 from pytest_k8sha.core.model import Verdict
@@ -49,6 +49,7 @@ def make(
     first_page, further = _split(found)
     context = {
         "summary": summary,
+        "answers": period_answers,
         "contents": contents,
         "mapping": mapping,
         "irregularities": first_page,
@@ -85,41 +86,28 @@ def make(
 
 def _headline(summary: Summary, found: list[Irregularity]) -> str:
     """Counts everything that is not in order, so that it never looks better than the tables."""
-    parts = [plural(len(found), "irregularity", "irregularities")]
-    for count, singular, many in _shortfalls(summary):
-        if count:
-            parts.append(plural(count, singular, many))
-
-    text = ", ".join(parts)
+    text = ", ".join([plural(len(found), "irregularity", "irregularities"), *_shortfalls(summary)])
     return text if summary.has_ended else f"Interim, as of {summary.day}: {text}"
 
 
-def _shortfalls(summary: Summary) -> list[tuple[int, str, str]]:
-    """Returns what is left to do at the end of the period: each count, with its singular and plural noun."""
-    proved = [
-        entry
-        for entry in summary.services
-        if entry.verdict is Verdict.PASSED and entry.is_measured_in_use
-    ]
-    services = len(summary.services) - len(proved)
+def _shortfalls(summary: Summary) -> list[str]:
+    """Counts each kind of thing that is left to do at the end of the period, such as ``2 accepted problems``."""
+    passed = [entry for entry in summary.services if entry.verdict is Verdict.PASSED]
+    services = len(summary.services) - sum(bool(entry.is_measured_in_use) for entry in passed)
+    backups = summary.restores.still_failing
     weaknesses = sum(entry.state != "closed" for entry in summary.weaknesses)
     problems = summary.nights.problem_counts
-    return [
-        (
-            services,
-            "service not proved on a cluster in use",
-            "services not proved on a cluster in use",
-        ),
-        (
-            summary.restores.still_failing,
-            "backup that failed its last restore",
-            "backups that failed their last restore",
-        ),
+
+    not_proved = "not proved on a cluster in use"
+    counted_nouns = [
+        (services, f"service {not_proved}", f"services {not_proved}"),
+        (backups, "backup that failed its last restore", "backups that failed their last restore"),
         (weaknesses, "weakness not closed", "weaknesses not closed"),
         (problems["open"], "open problem from nightly checks", "open problems from nightly checks"),
         (problems["accepted"], "accepted problem", "accepted problems"),
         (sum(summary.unindexed), "run in no index", "runs in no index"),
     ]
+    return [plural(count, singular, many) for count, singular, many in counted_nouns if count]
 
 
 def _tone(summary: Summary, found: list[Irregularity]) -> Verdict:
@@ -130,8 +118,7 @@ def _tone(summary: Summary, found: list[Irregularity]) -> Verdict:
     if has_failed or has_missed or has_damage or summary.restores.still_failing:
         return Verdict.FAILED
 
-    has_shortfall = any(count for count, _, _ in _shortfalls(summary))
-    if found or has_shortfall or not summary.has_ended:
+    if found or _shortfalls(summary) or not summary.has_ended:
         return Verdict.INCONCLUSIVE
     return Verdict.PASSED
 
@@ -203,13 +190,15 @@ def _predicate(
 
     sentences = [
         f"Evidence for {summary.period}. {_headline(summary, found)}.",
-        summary.services_answer,
-        summary.schedule_answer,
-        summary.restores_answer,
-        summary.nights_answer,
-        summary.coverage_answer,
-        summary.index_answer,
+        period_answers.services(summary),
+        period_answers.schedule(summary),
+        period_answers.restores(summary),
+        period_answers.nights(summary),
+        period_answers.coverage(summary),
+        period_answers.indexes(summary),
     ]
+    timeliness = Counter(drill.timeliness for drill in summary.scheduled)
+    weakness_states = Counter(entry.state for entry in summary.weaknesses)
     return {
         "summary": " ".join(filter(None, sentences)),
         "period": {
@@ -218,8 +207,8 @@ def _predicate(
             "asOf": str(summary.day),
         },
         "services": {entry.service.name: str(entry.verdict) for entry in summary.services},
-        "drills": dict(Counter(drill.timeliness for drill in summary.scheduled)),
-        "weaknesses": dict(Counter(entry.state for entry in summary.weaknesses)),
+        "drills": dict(timeliness),
+        "weaknesses": dict(weakness_states),
         "nights": {"checked": summary.nights.checked(), "total": len(summary.nights.days)},
         "irregularities": [Redactor().text(str(entry)) for entry in found],
         "restores": [asdict(restore) for restore in summary.restores.rows],

@@ -1,21 +1,18 @@
-"""The figures of a period for an auditor: its services, drills, weaknesses and nights."""
+"""Selects the services, drills, weaknesses and nights that belong to a period. `period_answers` words them."""
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Sequence
 from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.audits import nights, period_restores, service_data
-from pytest_k8sha.audits.night_coverage import describe
+from pytest_k8sha.audits.irregularity import RunCounts
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.core.text import plural
 from pytest_k8sha.drills.continuity import history, readiness
-from pytest_k8sha.drills.continuity.pages import Binder, schedule_headline, services_headline
-from pytest_k8sha.results.labels import listed
+from pytest_k8sha.drills.continuity.pages import Binder
 from pytest_k8sha.results.merge import merge_files
 from pytest_k8sha.results.model import WORST_FIRST
 
@@ -95,12 +92,12 @@ class Summary:
         return sorted(found, key=lambda pair: pair[0])
 
     @cached_property
-    def unindexed(self) -> tuple[int, int]:
+    def unindexed(self) -> RunCounts:
         """How many drills and nights count although no index lists them, as those of earlier releases."""
         listed = self.binder.history.index.listed
         drills = [run for run in self.runs if run.intact and run.ended]
         unlisted = [run for run in drills if run.records[-1].path not in listed]
-        return len(unlisted), len(self.nights.unindexed_days)
+        return RunCounts(len(unlisted), len(self.nights.unindexed_days))
 
     @cached_property
     def recovery(self) -> RecoveryTable:
@@ -134,151 +131,24 @@ class Summary:
     @cached_property
     def damaged(self) -> dict[Path, str]:
         """The damaged and missing records that may belong to the period, with the reason."""
-        damaged = self.binder.history.damaged
-        for record in self.binder.history.records:
-            # The times in a replaced record can be false.
-            listed_run = self.binder.history.index.listed.get(record.path)
-            latest = max(line["time"] for line in record.lines)
-            if str(listed_run.day if listed_run else latest)[:10] < str(self.period.first):
-                damaged.pop(record.path, None)
-
-        for path, listed_run in self.binder.history.index.missing.items():
-            if listed_run.day < self.period.first:
-                damaged.pop(path, None)
-
+        damaged = _damaged_since(self.binder.history, self.period.first)
         for run in self.cited_runs:
             damaged |= history.History(run.records).damaged
         return self.restores.damaged | damaged | self.nights.damaged
 
-    @property
-    def index_answer(self) -> str:
-        """Says from which day a deleted run would show, and which runs that does not cover."""
-        first_days: dict[str, date] = {}
-        for index in self.indexes:
-            for run in index.runs:
-                if run.listed_after:
-                    continue
 
-                subject = "drills" if run.is_drill else "nights"
-                day = run.started.date()
-                first_days[subject] = min(day, first_days.get(subject, day))
+def _damaged_since(records: history.History, first_day: date) -> dict[Path, str]:
+    """Returns the damaged and missing records of drills, except those that are known to be older than a day."""
+    # The times in a replaced record can be false, so the day in the index is preferred.
+    older = {path for path, run in records.index.missing.items() if run.day < first_day}
+    for record in records.records:
+        listed_run = records.index.listed.get(record.path)
+        latest = max(line["time"] for line in record.lines)
+        day = str(listed_run.day if listed_run else latest)[: len("YYYY-MM-DD")]
+        if day < str(first_day):
+            older.add(record.path)
 
-        parts = [f"{subject} since {day}" for subject, day in sorted(first_days.items())]
-        text = "No index of runs was found."
-        if parts:
-            text = f"A hash-chained index lists the {' and the '.join(parts)}."
-
-        drills, days = self.unindexed
-        counts = [plural(drills, "drill")] if drills else []
-        counts += [plural(days, "night")] if days else []
-        if counts:
-            text += f" In no index: {' and '.join(counts)}; a run that was deleted among them would not show."
-        return text
-
-    @property
-    def restores_answer(self) -> str:
-        listed = self.binder.history.index.listed
-        records = self.restores.records.values()
-        unindexed = sum(record.path not in listed for record in records)
-        if not unindexed:
-            return self.restores.answer
-        return f"{self.restores.answer} {unindexed} of them from runs that no index lists."
-
-    @property
-    def services_answer(self) -> str:
-        text = services_headline(self.services)
-        assigned = {
-            record.path for entry in self.services for run in entry.runs for record in run.records
-        }
-        unassigned = self.damaged.keys() - assigned - self.nights.damaged.keys()
-        if not unassigned:
-            return text
-        return f"{text} {plural(len(unassigned), 'damaged or missing record')} could have a worse result."
-
-    @property
-    def schedule_answer(self) -> str:
-        return schedule_headline(self.scheduled)
-
-    @property
-    def runs_answer(self) -> str:
-        if not self.runs:
-            return "No run of a drill is recorded."
-
-        counts = Counter(map(_result, self.runs))
-        parts = [f"{count} {result}" for result, count in counts.most_common()]
-        return f"{plural(len(self.runs), 'run')}, including repeats: {', '.join(parts)}."
-
-    @property
-    def weaknesses_answer(self) -> str:
-        earlier = [
-            entry for entry in self.weaknesses if entry.opened and entry.opened < self.period.first
-        ]
-        opened = f"{plural(len(self.weaknesses) - len(earlier), 'weakness', 'weaknesses')} opened"
-        if earlier:
-            opened += f", and {len(earlier)} carried over"
-
-        counts = Counter(entry.state for entry in self.weaknesses)
-        overdue = sum(entry.is_overdue(self.day) for entry in self.weaknesses)
-        parts = [f"{counts['closed']} closed by a later run", f"{counts['open']} still open"]
-        if overdue:
-            parts[-1] += f" ({overdue} overdue)"
-        if counts["not proved"]:
-            parts.append(f"{counts['not proved']} marked as completed without proof")
-        if counts["cancelled"]:
-            parts.append(f"{counts['cancelled']} cancelled")
-        return f"{opened}: {', '.join(parts)}."
-
-    @property
-    def nights_answer(self) -> str:
-        clusters = []
-        for name, runs in self.nights.by_cluster.items():
-            is_test = any(run.on_test_cluster and run.state == "checked" for run in runs)
-            clusters.append(f"{name} (test cluster)" if is_test else name)
-        if not clusters:
-            return "No nightly run is recorded."
-
-        subject = clusters[0] if len(clusters) == 1 else f"all of {listed(clusters)}"
-        total = plural(len(self.nights.days), "night")
-        return f"The checks of {subject} completed on {self.nights.checked()} of {total}."
-
-    @property
-    def coverage_answer(self) -> str:
-        return describe([run.coverage for run in self.nights.checked_runs])
-
-    @property
-    def problems_answer(self) -> str:
-        if not self.nights.checked_runs:
-            return ""
-
-        counts = self.nights.problem_counts
-        return (
-            f"The checks found {plural(counts.total(), 'problem')}: {counts['gone']} gone on a later night, "
-            f"{counts['accepted']} accepted by an exception, {counts['open']} open."
-        )
-
-    @property
-    def suggestions_answer(self) -> str:
-        by_check = self.nights.suggestions
-        if not by_check:
-            return ""
-
-        ids = {id_ for entry in by_check.values() for id_ in entry.ids}
-        return (
-            f"{listed(sorted(by_check), 3)} also failed, with {plural(len(ids), 'suggestion')}: "
-            "good practices that were not followed, without a known consequence on the cluster."
-        )
-
-
-def _result(run: DrillResult) -> str:
-    """Returns the words that follow a number of such runs."""
-    label = history.result_label(run)
-    if label == "held" and run.recorded_afterwards:
-        return "held as a tabletop and recorded afterwards"
-    if history.is_unlisted(run):
-        return "not in the index"
-    if history.is_backdated(run):
-        return "backdated"
-    return {"not proved": "with a damaged record", "held": "held as a tabletop"}.get(label, label)
+    return {path: reason for path, reason in records.damaged.items() if path not in older}
 
 
 def _is_not_as_listed(record: RecordFile) -> bool:
@@ -310,10 +180,8 @@ def load(period: Period, files: Files, folders: Sequence[Path], today: date) -> 
 
     summary = Summary(period, binder, nightly, restores)
     has_records = summary.runs or nightly.runs or summary.damaged or restores.records
-    has_irregular_runs = nightly.unlisted or any(
-        run.day in period for run in records.index.abandoned
-    )
-    if not (has_records or has_irregular_runs or summary.scheduled):
+    has_abandoned_run = any(run.day in period for run in records.index.abandoned)
+    if not (has_records or nightly.unlisted or has_abandoned_run or summary.scheduled):
         raise UsageError(
             f"no drill was planned or run in {period}, and no night is stored",
             value=", ".join(map(str, folders)),

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.audits.irregularity import Irregularity
@@ -24,45 +24,45 @@ _SECTIONS = {"planned drill": "B", "planned tabletop": "B", "improvement": "D"}
 def of(summary: Summary) -> Iterator[Irregularity]:
     """Yields what was removed from the files, changed or moved, and the files that were read twice."""
     current = snapshot.of(summary.binder.files)
-    current_services = {service.name for service in current.services}
+    yield from _removed_services(summary, {service.name for service in current.services})
 
-    # Each value is the last day on which the files had it.
-    services: dict[str, date] = {}
-    for day, noted in summary.plan_snapshots:
-        services |= {entry.name: day for entry in noted.services}
-
-    # A period in which every drill was missed has no snapshot of its own.
-    dated: dict[DatedEntry, date] = {}
-    for day, noted in summary.all_plan_snapshots:
-        dated |= {entry: day for entry in noted.entries if entry.day in summary.period}
-
-    removed_services = [name for name in services if name not in current_services]
-    if removed_services:
-        day = max(services[name] for name in removed_services)
-        text = f"The BIA no longer has {listed(removed_services, 3)}; it did on {day}."
-        yield Irregularity("Changed plan", text, "A")
-
-    noted_in_time = {
-        entry
-        for day, noted in summary.all_plan_snapshots
-        for entry in noted.entries
-        if day <= entry.day
-    }
-    removed = []
-    for entry in dated:
-        kept = (_continues(now, entry, is_in_time=now in noted_in_time) for now in current.entries)
-        if not any(kept):
-            removed.append(entry)
-
+    removed = _removed_entries(summary, current.entries)
     for kind, entries in grouped((entry.kind, entry) for entry in removed).items():
         names = listed(list(dict.fromkeys(f"{entry.name} of {entry.day}" for entry in entries)), 2)
-        day = max(dated[entry] for entry in entries)
+        day = max(removed[entry] for entry in entries)
         text = f"The {kind} {names} was in the files on {day}, and has since been removed, changed or moved."
         yield Irregularity("Changed plan", text, _SECTIONS.get(kind, "A"))
 
     yield from _planned_afterwards(summary, {entry.name for entry in removed})
     yield from _changed_criteria(summary)
     yield from _duplicates(summary)
+
+
+def _removed_services(summary: Summary, current: set[str]) -> Iterator[Irregularity]:
+    last_days: dict[str, date] = {}
+    for day, noted in summary.plan_snapshots:
+        last_days |= {entry.name: day for entry in noted.services if entry.name not in current}
+
+    if last_days:
+        names = listed(list(last_days), 3)
+        text = f"The BIA no longer has {names}; it did on {max(last_days.values())}."
+        yield Irregularity("Changed plan", text, "A")
+
+
+def _removed_entries(summary: Summary, current: Sequence[DatedEntry]) -> dict[DatedEntry, date]:
+    """Returns the entries of the period that no ``current`` one continues, with the last day that had them."""
+    last_days: dict[DatedEntry, date] = {}
+    in_time: set[DatedEntry] = set()
+    # A period in which every drill was missed has no snapshot of its own.
+    for day, noted in summary.all_plan_snapshots:
+        last_days |= {entry: day for entry in noted.entries if entry.day in summary.period}
+        in_time |= {entry for entry in noted.entries if day <= entry.day}
+
+    removed = {}
+    for entry, day in last_days.items():
+        if not any(_continues(now, entry, is_in_time=now in in_time) for now in current):
+            removed[entry] = day
+    return removed
 
 
 def _continues(now: DatedEntry, noted: DatedEntry, *, is_in_time: bool) -> bool:

@@ -57,17 +57,15 @@ def collect(source: Path, *, withhold: Sequence[str] | None = None) -> Sources:
     for path in paths:
         _require_usable(path, sources.index)
         # A record that was given under another name is packed under the usual one.
-        usual = path.match("record*.jsonl") and archive.safe_name(path.name)
-        sources.records[path.name if usual else "record.jsonl"] = limits.read_bytes(
-            path, limits.EVIDENCE_SIZE
-        )
+        is_usual = path.match("record*.jsonl") and archive.safe_name(path.name)
+        name = path.name if is_usual else "record.jsonl"
+        sources.records[name] = limits.read_bytes(path, limits.EVIDENCE_SIZE)
 
     if not any(b"\n" in content for content in sources.records.values()):
         raise UsageError("the record is empty", value=str(source))
 
     drill = drill_report.load(paths)
-    attachments = drill.end.attachments if drill else ()
-    for attachment in attachments:
+    for attachment in drill.end.attachments if drill else ():
         content = read_attachment(paths[0].parent, attachment)
         reason = reason_to_omit(content)
         if reason:
@@ -77,31 +75,34 @@ def collect(source: Path, *, withhold: Sequence[str] | None = None) -> Sources:
 
     if withhold is None:
         return sources
+    return _withheld(sources, paths, withhold, _sizes_by_digest(drill) if drill else {})
 
+
+def _sizes_by_digest(drill: drill_record.DrillResult) -> dict[str, int]:
+    """Returns the digests that a drill's record has of other files. Only an attachment has a size other than 0."""
+    of_inputs = [drill.plan.digest, *(file.sha256 for file in drill.plan.inputs or ())]
+    sizes = {attachment.sha256: attachment.size for attachment in drill.end.attachments}
+    return dict.fromkeys(filter(None, of_inputs), 0) | sizes
+
+
+def _withheld(
+    sources: Sources, paths: list[Path], texts: Sequence[str], sizes: dict[str, int]
+) -> Sources:
+    """Returns a copy with pseudonyms. ``paths`` are those of the records, and ``sizes`` is by original digest."""
     records = [hash_chain.read(path) for path in paths]
-    pseudonyms = Pseudonyms(
-        records, withhold, (content.decode() for content in sources.attachments.values())
-    )
+    pseudonyms = Pseudonyms(records, texts, map(bytes.decode, sources.attachments.values()))
     copy = Sources(pseudonyms=pseudonyms, index=sources.index)
-    # An original digest could confirm a guessed name. It is replaced by that of the copy, or else withheld.
-    digests = {attachment.sha256: ("withheld", attachment.size) for attachment in attachments}
-    if drill and drill.plan.digest:
-        digests.setdefault(drill.plan.digest, ("withheld", 0))
-    if drill and drill.plan.inputs:
-        for file in drill.plan.inputs:
-            if file.sha256:
-                digests.setdefault(file.sha256, ("withheld", 0))
 
+    # An original digest could confirm a guessed name. It is replaced by that of the copy, or else withheld.
+    digests = {digest: ("withheld", size) for digest, size in sizes.items()}
     for name, original in sources.attachments.items():
         content = pseudonyms.text(original.decode()).encode()
         copy.attachments[f"attachments/{pseudonyms.text(name.partition('/')[2])}"] = content
         digests[sha256(original).hexdigest()] = (sha256(content).hexdigest(), len(content))
 
     copy.omitted = {pseudonyms.text(name): reason for name, reason in sources.omitted.items()}
-    copy.records = {
-        name: pseudonyms.record(r, digests)
-        for name, r in zip(sources.records, records, strict=True)
-    }
+    for name, record in zip(sources.records, records, strict=True):
+        copy.records[name] = pseudonyms.record(record, digests)
     return copy
 
 
@@ -142,14 +143,10 @@ def read_attachment(folder: Path, attachment: drill_record.Attachment) -> bytes:
     """Reads an attachment. Raises `UsageError` if it is outside the folder, cannot be read, or has another digest."""
     path = folder / attachment.path
     remedy = "restore the folder as the drill left it"
-    if not archive.safe_name(attachment.path) or not path.resolve().is_relative_to(
-        folder.resolve()
-    ):
-        raise UsageError(
-            "an attachment is outside the folder of the record",
-            value=attachment.path,
-            remedy=remedy,
-        )
+    is_safe = archive.safe_name(attachment.path)
+    if not (is_safe and path.resolve().is_relative_to(folder.resolve())):
+        problem = "an attachment is outside the folder of the record"
+        raise UsageError(problem, value=attachment.path, remedy=remedy)
 
     try:
         content = limits.read_bytes(path, limits.EVIDENCE_SIZE)

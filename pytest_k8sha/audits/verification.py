@@ -92,12 +92,8 @@ def verify(
     sums_signed = signer.verifies(files[SIGNATURE], files[SUMS])
     document = signer.statement(files[ENVELOPE])
     if document is None:
-        problem = (
-            f"{ENVELOPE} was changed"
-            if sums_signed
-            else f"the key {signer.fingerprint} did not sign the pack"
-        )
-        return PackVerification([problem])
+        other_key = f"the key {signer.fingerprint} did not sign the pack"
+        return PackVerification([f"{ENVELOPE} was changed" if sums_signed else other_key])
 
     statement = _parse(document)
     predicate = statement.predicate
@@ -117,27 +113,10 @@ def verify(
         f"{archive.signed_count(files)} signed files, key {signer.fingerprint}",
         *_content_notes(predicate),
     ]
-    head = None if head is None else head.strip().lower()
-    has_anchor = head is not None or length is not None
-    matches_record = any(
-        head in {None, record.head} and length in {None, record.length}
-        for record in predicate.records
-    )
-    if (
-        head
-        and not matches_record
-        and pack_indexes.has_head(files, predicate.indexes, head, length)
-    ):
-        notes.append(f"an index of the pack is unchanged up to the head {head}")
-    elif has_anchor and not matches_record:
-        hint = (
-            "; a copy with withheld names has a different head"
-            if predicate.withheld is not None
-            else ""
-        )
-        problems.append(
-            f"no record of the pack matches --head and --length, nor does an index{hint}"
-        )
+    if head is not None or length is not None:
+        anchor = _against_anchor(files, predicate, head and head.strip().lower(), length)
+        problems += anchor.problems
+        notes += anchor.notes
 
     try:
         notes.append(_time(files, predicate, roots))
@@ -162,6 +141,23 @@ def verify(
         return PackVerification(problems)
 
     return PackVerification([], notes, document["predicate"])
+
+
+def _against_anchor(
+    files: dict[str, bytes], predicate: _Predicate, head: str | None, length: int | None
+) -> PackVerification:
+    """Verifies that a record or an index of the pack has the head and the length. None matches any."""
+    for record in predicate.records:
+        if head in {None, record.head} and length in {None, record.length}:
+            return PackVerification()
+
+    if head and pack_indexes.has_head(files, predicate.indexes, head, length):
+        return PackVerification(notes=[f"an index of the pack is unchanged up to the head {head}"])
+
+    problem = "no record of the pack matches --head and --length, nor does an index"
+    if predicate.withheld is not None:
+        problem += "; a copy with withheld names has a different head"
+    return PackVerification([problem])
 
 
 def _against_earlier(
@@ -244,10 +240,8 @@ def _file_problems(
     """Yields the files that were changed, removed or added since the pack was signed."""
     expected = {subject.name: subject.digest.get("sha256") for subject in statement.subject}
     actual = archive.digests(files)
-    listed = {
-        name: digest
-        for digest, name in re.findall(r"(?m)^(\w+)  (.*)$", files[SUMS].decode(errors="replace"))
-    }
+    sums = re.findall(r"(?m)^(\w+)  (.*)$", files[SUMS].decode(errors="replace"))
+    listed = {name: digest for digest, name in sums}
     if not sums_signed:
         yield f"{SUMS} or {SIGNATURE} was changed: the signature does not match"
     elif listed != expected | {ENVELOPE: actual[ENVELOPE]}:
@@ -262,10 +256,8 @@ def _file_problems(
     if statement.predicate.timestamped:
         unlisted.add(TIMESTAMP)
 
-    yield from (
-        f"{name} was added, and is not signed"
-        for name in sorted(actual.keys() - expected.keys() - unlisted)
-    )
+    for name in sorted(actual.keys() - expected.keys() - unlisted):
+        yield f"{name} was added, and is not signed"
 
 
 def _record_problems(files: dict[str, bytes], predicate: _Predicate) -> Iterator[str]:
@@ -301,14 +293,9 @@ def _differences(
     """Derives the records and attachments from the original folder again, and names those that differ in the pack."""
     derived = sources.collect(original, withhold=None if predicate.withheld is None else texts)
     expected = derived.records | derived.attachments
-    hint = (
-        "; give each --withhold-text that it was packed with"
-        if "text" in (predicate.withheld or {})
-        else ""
-    )
+    problem = f"does not derive from {original}"
+    if "text" in (predicate.withheld or {}):
+        problem += "; give each --withhold-text that it was packed with"
+
     names = sorted({*expected, *(record.name for record in predicate.records)})
-    return [
-        f"{name} does not derive from {original}{hint}"
-        for name in names
-        if files.get(name) != expected.get(name)
-    ]
+    return [f"{name} {problem}" for name in names if files.get(name) != expected.get(name)]

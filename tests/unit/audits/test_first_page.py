@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from pytest_k8sha.audits import archive
+from pytest_k8sha.audits import archive, period_answers
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.drills import drill_index
@@ -117,8 +117,8 @@ def test_drills_from_before_the_index_count_and_the_page_says_so():
 
     assert (first.irregularities, first.summary.unindexed) == ([], (1, 0))
     assert shop(first).verdict is Verdict.PASSED
-    assert "2025-04-01" in first.summary.index_answer
-    assert first.summary.index_answer in first.text
+    assert "2025-04-01" in period_answers.indexes(first.summary)
+    assert period_answers.indexes(first.summary) in first.text
 
     shutil.rmtree(earlier.parent)
     assert "Missing record" in page().kinds
