@@ -121,16 +121,22 @@ def cases(
         for variant in _outdated_ci_files(earlier.chart, variants, with_removed=not values):
             kept, _ = _old_configuration(earlier, variant, None, (), folder)
             if kept:
-                case = replace(
-                    planned[0],
-                    old=Configuration(kept.chart, (*kept.options, *old_options)),
-                    new=Configuration(new, (*kept.options, *options)),
-                    why_no_old="",
-                    values_name=variant.name,
-                    keeps_old_values=True,
-                )
-                planned.append(case)
+                planned.append(_with_old_values(planned[0], variant, kept, old_options, options))
     return planned
+
+
+def _with_old_values(
+    case: UpgradeCase,
+    variant: _Variant,
+    kept: Configuration,
+    old_options: Sequence[str],
+    new_options: Sequence[str],
+) -> UpgradeCase:
+    """Returns a case in which both versions get the values that a user has ``kept`` from the previous one."""
+    old = Configuration(kept.chart, (*kept.options, *old_options))
+    new = Configuration(case.new.chart, (*kept.options, *new_options))
+    name = variant.name
+    return replace(case, old=old, new=new, why_no_old="", values_name=name, keeps_old_values=True)
 
 
 def _outdated_ci_files(
@@ -214,10 +220,8 @@ def _old_configuration(
 
     own_file = _own_file(chart, previous, variant)
     if own_file:
-        naming = (
-            previous.revision.naming_files(chart.origin) if previous.revision else nullcontext()
-        )
-        with naming:
+        revision = previous.revision
+        with revision.naming_files(chart.origin) if revision else nullcontext():
             own_options = values_options(folder, [own_file], {})
         return Configuration(chart, (*own_options, *options)), ""
 
@@ -255,9 +259,8 @@ def _manifest_paths(manifests: Sequence[str | Path], search: Sequence[Path]) -> 
     for name in manifests:
         path = folders.find(name, search)
         if path is None:
-            problems.append(
-                FileProblem(str(name), 0, "", "does not exist; pass the path of a manifest")
-            )
+            message = "does not exist; pass the path of a manifest"
+            problems.append(FileProblem(str(name), 0, "", message))
             continue
 
         paths.append(path)

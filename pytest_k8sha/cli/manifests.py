@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -15,6 +15,7 @@ from pytest_k8sha.core.errors import UsageError
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.model import Impact
     from pytest_k8sha.experiments.backups.manifests.backup import Backup
 
@@ -113,15 +114,8 @@ def restore_manifests(
     }
     failures |= {str(key): f"refused: {reason}" for key, reason in result.refused.items()}
     notes = {str(key): f"changed: {note}" for key, note in result.adapted.notes.items()}
-    verdicts = dict.fromkeys(map(str, Verdict), 0)
-    for finding in outcome:
-        verdicts[str(finding.verdict)] += 1
-        if finding.is_passed:
-            continue
-
-        lines = notes if finding.verdict is Verdict.NOT_EVALUATED else failures
-        parts = [lines.get(finding.subject), f"{finding.verdict}: {finding.seen}", finding.remedy]
-        lines[finding.subject] = "; ".join(filter(None, parts))
+    _add_findings(outcome, failures, notes)
+    verdicts = {str(each): sum(f.verdict is each for f in outcome) for each in Verdict}
 
     # The reasons are redacted, because the output may end up in a CI log.
     failures = {name: Redactor().text(reason) for name, reason in failures.items()}
@@ -137,6 +131,19 @@ def restore_manifests(
             console.say(f"{name}: {reason}")
 
     sys.exit(1 if failures else 0)
+
+
+def _add_findings(
+    findings: Iterable[Finding], failures: dict[str, str], notes: dict[str, str]
+) -> None:
+    """Adds each finding that has not passed to the text of its subject. One that was not evaluated is a note."""
+    for finding in findings:
+        if finding.is_passed:
+            continue
+
+        texts = failures if finding.is_failed or finding.is_inconclusive else notes
+        parts = [texts.get(finding.subject), f"{finding.verdict}: {finding.seen}", finding.remedy]
+        texts[finding.subject] = "; ".join(filter(None, parts))
 
 
 def _add_namespaces(backup: Backup, cluster: Cluster) -> list[str]:

@@ -34,6 +34,18 @@ DUE_DAYS = {"high": 30, "medium": 60, "low": 90}
 
 def record_measurements(context: Context, *, complete: bool) -> None:
     """Records the timeline and the objectives. An incomplete drill can miss an objective, but cannot meet one."""
+    _record_outages(context)
+    _record_objectives(context, complete=complete)
+
+    monitor = context.monitor
+    if monitor.writes and monitor.writes.writers:
+        _record_writers(context, monitor.writes.writers, complete=complete)
+    if monitor.sources:
+        context.recorder.attach("samples.jsonl", "".join(_sample_lines(context)))
+
+
+def _record_outages(context: Context) -> None:
+    """Records the end of each fault's outage, and the first failure as the alarm if no step is one."""
     monitor = context.monitor
     recorder = context.recorder
     has_alarm = any(step.event == "alarm" for _, step in context.drill.planned_steps())
@@ -55,6 +67,9 @@ def record_measurements(context: Context, *, complete: bool) -> None:
         if recovery.bounded:
             _record_service_back(context, fault, recovery)
 
+
+def _record_objectives(context: Context, *, complete: bool) -> None:
+    monitor = context.monitor
     for name, clause in context.drill.objectives.items():
         measurement = monitor.measure(clause)
         value = measurement.value
@@ -70,12 +85,7 @@ def record_measurements(context: Context, *, complete: bool) -> None:
         lo = value.rounded().lo if value and math.isfinite(value.lo) else None
         hi = value.rounded().hi if value and value.bounded else None
         fields = {"lo": lo, "hi": hi, "verdict": verdict, "method": method}
-        recorder.write(context.drill.planned_objective(name).model_copy(update=fields))
-
-    if monitor.writes and monitor.writes.writers:
-        _record_writers(context, monitor.writes.writers, complete=complete)
-    if monitor.sources:
-        recorder.attach("samples.jsonl", "".join(_sample_lines(context)))
+        context.recorder.write(context.drill.planned_objective(name).model_copy(update=fields))
 
 
 def _record_writers(context: Context, writers: Writers, *, complete: bool) -> None:
@@ -138,12 +148,8 @@ def _sample_lines(context: Context) -> Iterator[str]:
         for sample in source.samples():
             sent = context.recorder.wall(sample.sent or sample.scheduled).isoformat()
             seconds = round(sample.done - sample.sent, 6)
-            yield (
-                json.dumps(
-                    {"source": name, "sent": sent, "seconds": seconds, "outcome": sample.outcome}
-                )
-                + "\n"
-            )
+            line = {"source": name, "sent": sent, "seconds": seconds, "outcome": sample.outcome}
+            yield json.dumps(line) + "\n"
 
 
 def describe(objective: Objective) -> str:
@@ -230,9 +236,8 @@ def _objective_findings(result: DrillResult, *, finished: bool) -> Iterator[Find
         if objective.verdict is Verdict.FAILED:
             yield _finding(result, name, goal, f"objective missed: {describe(objective)}", "high")
         elif objective.verdict is not Verdict.PASSED and finished:
-            yield _finding(
-                result, name, goal, f"objective not verified: {describe(objective)}", "medium"
-            )
+            text = f"objective not verified: {describe(objective)}"
+            yield _finding(result, name, goal, text, "medium")
 
 
 def _step_finding(result: DrillResult, step: StepEntry, severity: _Severity) -> Finding:

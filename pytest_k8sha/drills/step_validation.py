@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shutil
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -24,6 +24,7 @@ from pytest_k8sha.drills.spec import (
     Recover,
     Restore,
     SiteLoss,
+    Snapshot,
     Workflow,
     step_id,
 )
@@ -37,6 +38,9 @@ if TYPE_CHECKING:
     from pytest_k8sha.experiments.failover import plan as failover_plan
 
 STEADY_STATE_KINDS = ("wait", "query", "verify", "command", "manual")
+_PROVIDER_ACTIONS = frozenset({"stop", "stop-kubelet", "container-kill", "freeze"})
+"""The faults that act on processes or machines, which only the cluster's provider can reach."""
+_SHELL_OPERATORS = frozenset({"|", "&&", "||", ">", ">>"})
 
 
 @dataclass
@@ -58,9 +62,7 @@ class StepValidation:
 
     @contextmanager
     def _at(self, *location: str | int) -> Iterator[None]:
-        """Reports an error of the block at this location in the file, and continues after the
-        block.
-        """
+        """Reports an error of the block at this location in the file, and continues after the block."""
         try:
             yield
         except K8shaError as error:
@@ -91,24 +93,20 @@ class StepValidation:
             )
 
         if name not in drill.clusters:
-            problem = (
-                "the drill has no such cluster"
-                if name
-                else "`cluster` must name one of the drill's clusters"
-            )
-            raise UsageError(problem, value=name or None, allowed=drill.clusters)
+            if not name:
+                problem = "`cluster` must name one of the drill's clusters"
+                raise UsageError(problem, allowed=drill.clusters)
+            raise UsageError("the drill has no such cluster", value=name, allowed=drill.clusters)
 
         if impact > drill.impact:
             problem = f"this needs {impact}, above the drill's impact {drill.impact}"
             raise UsageError(problem, remedy=f"impact: {impact}")
 
-        if impact > drill.ceiling(name):
-            problem = (
-                f"this needs {impact}, above the ceiling {drill.ceiling(name)} of cluster {name}"
-            )
-            raise UsageError(
-                problem, remedy=f"if that is intended, give the cluster `ceiling: {impact}`"
-            )
+        ceiling = drill.ceiling(name)
+        if impact > ceiling:
+            problem = f"this needs {impact}, above the ceiling {ceiling} of cluster {name}"
+            remedy = f"if that is intended, give the cluster `ceiling: {impact}`"
+            raise UsageError(problem, remedy=remedy)
 
     def _need_provider(self, cluster: str, action: str) -> None:
         """Raises `UsageError` if k8sha reaches the cluster only through a kubeconfig context."""
@@ -118,9 +116,7 @@ class StepValidation:
             raise UsageError(problem, remedy="run your own tool in a command step")
 
     def _members(self) -> list[str]:
-        """Returns the members of the failover plan. Raises `UsageError` unless each may be
-        disrupted.
-        """
+        """Returns the members of the failover plan. Raises `UsageError` unless each may be disrupted."""
         if not (self.drill.failover or self.drill.spec.failover):
             raise UsageError("this needs a failover plan", remedy="add `failover: FILE`")
 
@@ -131,30 +127,14 @@ class StepValidation:
 
     def _need_requests(self) -> None:
         """Raises `UsageError` unless a probe or a ledger measures the service."""
-        if not (
-            self.drill.spec.probe or self.drill.spec.ledger or self.invalid & {"probe", "ledger"}
-        ):
+        spec = self.drill.spec
+        if not (spec.probe or spec.ledger or self.invalid & {"probe", "ledger"}):
             raise UsageError("nothing measures the service", remedy="add `probe` or `ledger`")
 
     def _step(self, location: Location, step: DrillStep) -> None:
         """Validates one step: its place in the file, its cluster, its own fields and its impact."""
-        if step.during and not step.experiment:
-            self.report((*location, "during"), "only an experiment step can have `during`")
-        if step.rollback and ("rollback" in location or location[0] == "steady_state"):
-            self.report(
-                (*location, "rollback"),
-                "steps of a rollback or of the steady state have no rollback",
-            )
-
-        if location[0] == "steady_state" and step.kind not in {*STEADY_STATE_KINDS, "parallel"}:
-            allowed = ", ".join(STEADY_STATE_KINDS)
-            self.report(
-                location, f"steady-state steps must not change anything; allowed: {allowed}"
-            )
-        elif (step.experiment or step.event == "fault") and (
-            location[0] != "steps" or "rollback" in location
-        ):
-            self.report(location, "a fault belongs in `steps`, where it is measured")
+        for at, problem in _misplacements(location, step):
+            self.report(at, problem)
 
         if step.event == "fault" and not step.experiment:
             with self._at(*location, "event"):
@@ -162,9 +142,8 @@ class StepValidation:
                 if self.drill.clusters:
                     self._allow(step.cluster, Impact.DISRUPT)
                 elif self.drill.impact < Impact.DISRUPT:
-                    raise UsageError(
-                        "a fault is above the drill's impact", remedy="impact: disrupt"
-                    )
+                    problem = "a fault is above the drill's impact"
+                    raise UsageError(problem, remedy="impact: disrupt")
 
         earlier_problems = len(self.problems)
         if step.cluster or step.needs_cluster:
@@ -179,108 +158,107 @@ class StepValidation:
 
     def _action(self, location: Location, step: DrillStep) -> Impact:
         """Validates the fields specific to the step's kind. Returns the step's impact on its cluster."""
+        if step.apply:
+            return self._apply(location, step, step.apply)
+        if step.snapshot:
+            return self._snapshot(step, step.snapshot)
+
         if step.experiment:
             self._experiment(location, step)
-        elif step.apply:
-            return self._apply(location, step, step.apply)
-        elif isinstance(step.wait, Condition):
+        elif step.restore:
+            self._restore(step, step.restore)
+        elif step.workflow:
+            self._workflow(location, step, step.workflow)
+        else:
+            self._other_action(location, step)
+            return Impact.OBSERVE
+        return Impact.DISRUPT
+
+    def _other_action(self, location: Location, step: DrillStep) -> None:
+        """Validates a step that does not itself change its cluster."""
+        if isinstance(step.wait, Condition):
             conditions.parse(step.wait.condition)
         elif step.query:
             step.query.connect()
         elif step.wait == "recovery":
             self._need_requests()
-            if location[0] != "steps" or "rollback" in location:
-                raise UsageError(
-                    "the service is measured during `steps` only", remedy="wait for an object"
-                )
-        elif step.snapshot:
-            if self._snapshots.setdefault(step.snapshot.name, step) is not step:
-                raise UsageError("two snapshots have this name", value=step.snapshot.name)
-            if step.snapshot.of == "etcd":
-                self._need_provider(step.cluster, "a snapshot of etcd")
-                return Impact.DISRUPT
-        elif step.restore:
-            self._restore(step, step.restore)
+            if not is_measured(location):
+                problem = "the service is measured during `steps` only"
+                raise UsageError(problem, remedy="wait for an object")
         elif step.recover:
             self._recover(step, step.recover)
-        elif step.switch and step.switch not in (members := [*self._members(), "failback"]):
-            raise UsageError(
-                "the failover plan has no such member", value=step.switch, allowed=members
-            )
-        elif step.workflow:
-            self._workflow(location, step, step.workflow)
+        elif step.switch:
+            self._switch(step.switch)
         elif step.verify:
             for index, reference in enumerate(step.verify):
                 with self._at(*location, "verify", index):
                     self._verify(location, step, reference)
         elif step.command:
-            program = step.command[0]
-            if not shutil.which(
-                str(self.drill.path.parent / program) if "/" in program else program
-            ):
-                raise UsageError("no such executable program", value=program)
-
-            operators = {"|", "&&", "||", ">", ">>"}.intersection(step.command)
-            if operators:
-                problem = "the command is not run in a shell"
-                raise UsageError(problem, value=min(operators), remedy="write [sh, -c, '…']")
+            self._command(step.command)
         elif step.manual and step.manual.by == "witness" and not self.drill.spec.people.witness:
             raise UsageError("the drill has no witness", remedy="add people.witness")
         elif step.notify and not self.drill.receivers and "notify" not in self.invalid:
-            raise UsageError(
-                "the drill has no receiver",
-                remedy="add `notify: env:VARIABLE`, or set K8SHA_NOTIFY",
-            )
+            remedy = "add `notify: env:VARIABLE`, or set K8SHA_NOTIFY"
+            raise UsageError("the drill has no receiver", remedy=remedy)
 
-        if step.experiment or step.restore or step.workflow:
-            return Impact.DISRUPT
-        return Impact.OBSERVE
+    def _snapshot(self, step: DrillStep, snapshot: Snapshot) -> Impact:
+        if self._snapshots.setdefault(snapshot.name, step) is not step:
+            raise UsageError("two snapshots have this name", value=snapshot.name)
+        if snapshot.of != "etcd":
+            return Impact.OBSERVE
+
+        self._need_provider(step.cluster, "a snapshot of etcd")
+        return Impact.DISRUPT
+
+    def _switch(self, member: str) -> None:
+        allowed = [*self._members(), "failback"]
+        if member not in allowed:
+            raise UsageError("the failover plan has no such member", value=member, allowed=allowed)
+
+    def _command(self, argv: Sequence[str]) -> None:
+        program = argv[0]
+        if not shutil.which(str(self.drill.path.parent / program) if "/" in program else program):
+            raise UsageError("no such executable program", value=program)
+
+        operators = _SHELL_OPERATORS.intersection(argv)
+        if operators:
+            problem = "the command is not run in a shell"
+            raise UsageError(problem, value=min(operators), remedy="write [sh, -c, '…']")
 
     def _experiment(self, location: Location, step: DrillStep) -> None:
-        """Validates an experiment step, and stores its experiment in the drill. A site loss has
-        none.
-        """
+        """Validates an experiment step, and stores its experiment in the drill. A site loss has none."""
         from pytest_k8sha.experiments.faults import files
         from pytest_k8sha.experiments.faults.manifests import checked
 
         match step.experiment:
             case SiteLoss(lose=part):
-                members = self._members()
-                action = "workload" if part == "cluster" else part
-                if step.cluster not in members:
-                    raise UsageError(
-                        "`cluster` must name a member of the failover plan", allowed=members
-                    )
-                if part in {"cluster", "servers"}:
-                    self._need_provider(step.cluster, "the loss of a control plane")
-                if (
-                    self._plan
-                    and part != "servers"
-                    and not getattr(self._plan.members[step.cluster], action)
-                ):
-                    raise UsageError(f"the failover plan has no members.{step.cluster}.{action}")
+                self._site_loss(step.cluster, part)
                 return
             case Spec() as spec:
                 metadata = Metadata(name=f"step-{step_id(location).replace('.', '-')}")
-                orders = [
-                    checked(ExperimentSpec.model_validate({"metadata": metadata, "spec": spec}))
-                ]
+                inline = ExperimentSpec.model_validate({"metadata": metadata, "spec": spec})
+                experiments = [checked(inline)]
             case path:
-                orders = files.load([self._file(str(path))])
+                experiments = files.load([self._file(str(path))])
 
-        if len(orders) != 1:
+        if len(experiments) != 1:
             remedy = "use one file and one step for each experiment"
-            raise UsageError(f"the file has {len(orders)} experiments", remedy=remedy)
+            raise UsageError(f"the file has {len(experiments)} experiments", remedy=remedy)
 
-        self.drill.experiments[location] = orders[0]
-        # These faults act on processes or machines, which only the cluster's provider can reach.
-        if orders[0].spec.members or orders[0].spec.action in {
-            "stop",
-            "stop-kubelet",
-            "container-kill",
-            "freeze",
-        }:
-            self._need_provider(step.cluster, f"the fault '{orders[0].title}'")
+        experiment = self.drill.experiments[location] = experiments[0]
+        if experiment.spec.members or experiment.spec.action in _PROVIDER_ACTIONS:
+            self._need_provider(step.cluster, f"the fault '{experiment.title}'")
+
+    def _site_loss(self, cluster: str, part: str) -> None:
+        members = self._members()
+        if cluster not in members:
+            raise UsageError("`cluster` must name a member of the failover plan", allowed=members)
+        if part in {"cluster", "servers"}:
+            self._need_provider(cluster, "the loss of a control plane")
+
+        action = "workload" if part == "cluster" else part
+        if self._plan and part != "servers" and not getattr(self._plan.members[cluster], action):
+            raise UsageError(f"the failover plan has no members.{cluster}.{action}")
 
     def _apply(self, location: Location, step: DrillStep, path: Path) -> Impact:
         """Loads the manifests, and returns their impact: *exercise* only if all are in namespaces that the drill
@@ -294,23 +272,19 @@ class StepValidation:
             values=self.drill.spec.values,
         )
         self.drill.manifests[location] = objects
-        self._namespaces |= {
-            (cluster, obj["metadata"]["name"]) for obj in objects if obj["kind"] == "Namespace"
-        }
-        used = {
-            (cluster, obj["metadata"].get("namespace") or default)
-            for obj in objects
-            if obj["kind"] != "Namespace"
-        }
-        if used <= self._namespaces:
-            return Impact.EXERCISE
-        return Impact.DISRUPT
+        used = set()
+        for obj in objects:
+            if obj["kind"] == "Namespace":
+                self._namespaces.add((cluster, obj["metadata"]["name"]))
+            else:
+                used.add((cluster, obj["metadata"].get("namespace") or default))
+        return Impact.EXERCISE if used <= self._namespaces else Impact.DISRUPT
 
     def _workflow(self, location: Location, step: DrillStep, workflow: Workflow) -> None:
         """Validates a workflow step. Stores the definition in the drill if it comes from a file."""
         exactly_one(workflow, "file", "template")
         self._need_requests()
-        if location[0] != "steps" or "rollback" in location:
+        if not is_measured(location):
             raise UsageError("a workflow belongs in `steps`, where the service is measured")
         if workflow.file:
             objects = manifests.load([self._file(workflow.file)], {})
@@ -326,17 +300,13 @@ class StepValidation:
         source = self._snapshots.get(restore.snapshot)
         is_etcd = restore.etcd or (source and source.snapshot and source.snapshot.of == "etcd")
         path = restore.etcd or restore.manifests
+        name_of = self.drill.cluster_name
         if path:
             self._file(path)
         elif source is None:
-            raise UsageError(
-                "no earlier step takes this snapshot",
-                value=restore.snapshot,
-                allowed=self._snapshots,
-            )
-        elif is_etcd and self.drill.cluster_name(source.cluster) != self.drill.cluster_name(
-            step.cluster
-        ):
+            problem = "no earlier step takes this snapshot"
+            raise UsageError(problem, value=restore.snapshot, allowed=self._snapshots)
+        elif is_etcd and name_of(source.cluster) != name_of(step.cluster):
             problem = "an etcd snapshot can be restored only to its own cluster"
             raise UsageError(problem, remedy="take a snapshot of manifests")
 
@@ -376,10 +346,29 @@ class StepValidation:
                 f"{reference} injects faults of its own", remedy="run it after the experiment"
             )
 
-        for name in (
-            [step.cluster] if step.cluster or not self.drill.clusters else self.drill.clusters
-        ):
+        runs_on_all = self.drill.clusters and not step.cluster
+        for name in self.drill.clusters if runs_on_all else [step.cluster]:
             self._allow(name, impact)
+
+
+def is_measured(location: Location) -> bool:
+    """Whether the service is measured while the step at a location runs."""
+    return location[0] == "steps" and "rollback" not in location
+
+
+def _misplacements(location: Location, step: DrillStep) -> Iterator[tuple[Location, str]]:
+    """Yields where and why a step, or a part of it, does not belong at its location."""
+    in_steady_state = location[0] == "steady_state"
+    if step.during and not step.experiment:
+        yield (*location, "during"), "only an experiment step can have `during`"
+    if step.rollback and ("rollback" in location or in_steady_state):
+        yield (*location, "rollback"), "steps of a rollback or of the steady state have no rollback"
+
+    if in_steady_state and step.kind not in {*STEADY_STATE_KINDS, "parallel"}:
+        allowed = ", ".join(STEADY_STATE_KINDS)
+        yield location, f"steady-state steps must not change anything; allowed: {allowed}"
+    elif (step.experiment or step.event == "fault") and not is_measured(location):
+        yield location, "a fault belongs in `steps`, where it is measured"
 
 
 def exactly_one(part: object, *keys: str) -> None:

@@ -11,7 +11,7 @@ from pytest_k8sha.core.notifications.receivers import resolve
 from pytest_k8sha.drills import tabletop_validation
 from pytest_k8sha.drills.continuity.drill_record import same_person
 from pytest_k8sha.drills.spec import KINDS, Condition, DrillStep, Standby, walk
-from pytest_k8sha.drills.step_validation import StepValidation, exactly_one
+from pytest_k8sha.drills.step_validation import StepValidation, exactly_one, is_measured
 from pytest_k8sha.experiments.backups import plan as restore_plan
 from pytest_k8sha.experiments.failover import plan as failover_plan
 from pytest_k8sha.experiments.faults.abort import Abort
@@ -135,12 +135,8 @@ class Validation(StepValidation):
                 if probe.inside:
                     check_askable(target)
 
-            if (
-                probe.api
-                or probe.inside
-                or probe.cluster
-                or (probe.ready and not self.drill.clusters)
-            ):
+            lacks_clusters = probe.ready and not self.drill.clusters
+            if probe.api or probe.inside or probe.cluster or lacks_clusters:
                 self._allow(probe.cluster, Impact.EXERCISE if probe.inside else Impact.OBSERVE)
 
     def _ledger(self) -> None:
@@ -209,11 +205,7 @@ class Validation(StepValidation):
         if self.invalid & {"objectives", "steps"} or spec.type == "tabletop":
             service = None
 
-        steps = [
-            step
-            for location, step in walk(spec)
-            if location[0] == "steps" and "rollback" not in location
-        ]
+        steps = [step for location, step in walk(spec) if is_measured(location)]
         for name in ("rto", "rpo"):
             with self._at("objectives", name):
                 self._recovery_objective(name, getattr(service, name, None), steps)

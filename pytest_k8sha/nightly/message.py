@@ -142,16 +142,13 @@ def title(outcome: NightOutcome) -> str:
     """Returns one line that names the clusters, and counts what is new or went wrong."""
     changes = outcome.news.values()
     parts = _counts(outcome)
+    hidden = sum(len(change.newly_hidden) for change in changes)
     for count, noun, state in (
         (len(outcome.errors), "error", "of the run itself"),
         (len(outcome.problems), "cluster", "not checked"),
         (sum(len(change.unjudged) for change in changes), "check", "without a complete verdict"),
         (sum(len(change.grown) for change in changes), "check", "with more findings"),
-        (
-            sum(len(change.newly_hidden) for change in changes),
-            "earlier finding",
-            "not checked again",
-        ),
+        (hidden, "earlier finding", "not checked again"),
     ):
         if count:
             parts.append(f"{plural(count, noun)} {state}")
@@ -280,9 +277,8 @@ def _without_verdict(outcome: NightOutcome, shown: _Filter = str) -> list[str]:
     grown = []
     for cluster, change in outcome.news.items():
         for result in change.unjudged:
-            subjects = inconclusive_subjects(
-                result, foreign=cluster in foreign_clusters(outcome.model)
-            ).values()
+            is_foreign = cluster in foreign_clusters(outcome.model)
+            subjects = inconclusive_subjects(result, foreign=is_foreign).values()
             reason = (
                 missing_right(result)
                 or _unaccepted(subjects, shown)
@@ -379,10 +375,6 @@ def _entry(
     outcome: NightOutcome, item: TodoItem, new: dict[str, Offender], limit: int | None, team: str
 ) -> Iterator[str]:
     """Yields the lines of one entry: its title, its first problems, the remedy, and the command to go on with."""
-    expired = {}
-    if outcome.exceptions:
-        expired = {offender.id: str(rule) for offender, rule in outcome.exceptions.expired}
-
     heading = safe_fields.title(item.title, item.problems[0].findings)
     yield f"{_short(heading)} ({item.severity or 'unrated'}; {item.label})"
     affected = affected_names(item)
@@ -390,12 +382,7 @@ def _entry(
         yield f"Affects {_short(affected)}"
 
     for problem in item.problems[:limit]:
-        findings = [finding for finding in problem.findings if finding.id in new]
-        # Of findings that share an id, the tracker has the one that is new.
-        shown = next((f for f in findings if f.subject == new[f.id].subject), findings[0])
-        yield _problem_line(problem, shown, with_team=not team)
-        for rule in dict.fromkeys(expired[f.id] for f in findings if f.id in expired):
-            yield f"  Its exception has expired: {rule}"
+        yield from _problem_lines(outcome, problem, new, with_team=not team)
 
     if limit and len(item.problems) > limit:
         yield f"- and {len(item.problems) - limit:,} more"
@@ -409,16 +396,21 @@ def _entry(
     if result and result.why:
         yield f"Why it matters: {_short(result.why)}"
 
+    arguments = reference(item), _team_option(team)
     if any(problem.fix for problem in item.problems):
-        yield "Patch: " + commands.command("k8sha fix {} {}", reference(item), _team_option(team))
+        yield "Patch: " + commands.command("k8sha fix {} {}", *arguments)
     else:
-        yield "Details: " + commands.command(
-            "k8sha explain {} {}", reference(item), _team_option(team)
-        )
+        yield "Details: " + commands.command("k8sha explain {} {}", *arguments)
     yield ""
 
 
-def _problem_line(problem: Problem, finding: Offender, *, with_team: bool) -> str:
+def _problem_lines(
+    outcome: NightOutcome, problem: Problem, new: dict[str, Offender], *, with_team: bool
+) -> Iterator[str]:
+    """Yields the first ``new`` finding of a problem, and the expired exceptions of its new findings."""
+    findings = [finding for finding in problem.findings if finding.id in new]
+    # Of findings that share an id, the tracker has the one that is new.
+    finding = next((f for f in findings if f.subject == new[f.id].subject), findings[0])
     observation = ": ".join(filter(None, [finding.subject, safe_fields.summary(finding.seen)]))
     details = [
         problem.cluster,
@@ -427,7 +419,12 @@ def _problem_line(problem: Problem, finding: Offender, *, with_team: bool) -> st
         finding.id,
         "on a copy" if finding.on_copy else "",
     ]
-    return f"- {_short(observation)} ({', '.join(filter(None, details))})"
+    yield f"- {_short(observation)} ({', '.join(filter(None, details))})"
+
+    if outcome.exceptions:
+        expired = {offender.id: rule for offender, rule in outcome.exceptions.expired}
+        for rule in dict.fromkeys(str(expired[f.id]) for f in findings if f.id in expired):
+            yield f"  Its exception has expired: {rule}"
 
 
 def _team_option(team: str) -> commands.Options:
@@ -483,23 +480,11 @@ def _totals(outcome: NightOutcome, team: str = "") -> str:
 
     tonight = {f.id: problem.id for problem in problems(outcome.model) for f in problem.findings}
     problem_of: dict[str, str] = {}
-    earlier: list[Offender] = []
-    resolved: list[Offender] = []
-    new_ids = {offender.id for _, offender in outcome.new_of()}
     for cluster, change in outcome.changes.items():
-        before = outcome.night.baseline.of(cluster)
-        problem_of |= _listed_ids(before, change.baseline)
-
-        left_out = new_ids.union(change.baseline.suggestions)
-        earlier += [o for o in outcome.unresolved(cluster) if o.id not in left_out]
-        # A subject that now fails for another cause has not resolved its problem.
-        resolved += [e.finding for e in change.resolved if not e.suggestion and not e.absorbed_by]
+        problem_of |= _listed_ids(outcome.night.baseline.of(cluster), change.baseline)
     problem_of |= tonight
 
-    if team:
-        earlier = [offender for offender in earlier if offender.team == team]
-        resolved = [offender for offender in resolved if offender.team == team]
-
+    earlier, resolved = _earlier_findings(outcome, team)
     # A finding whose problem is not known counts as a problem of its own.
     still_open = {problem_of.get(offender.id, offender.id) for offender in earlier}
     with_resolved = {problem_of.get(offender.id, offender.id) for offender in resolved}
@@ -513,6 +498,23 @@ def _totals(outcome: NightOutcome, team: str = "") -> str:
     # The first ten characters of an ISO 8601 time are its date.
     oldest = min(offender.since[:10] for offender in earlier)
     return f"{text}, {len(still_open)} still open{note}, the oldest since {oldest}."
+
+
+def _earlier_findings(outcome: NightOutcome, team: str) -> tuple[list[Offender], list[Offender]]:
+    """Returns the findings of earlier nights that are still open, and those that are resolved."""
+    unresolved: list[Offender] = []
+    resolved: list[Offender] = []
+    new_ids = {offender.id for _, offender in outcome.new_of()}
+    for cluster, change in outcome.changes.items():
+        left_out = new_ids.union(change.baseline.suggestions)
+        unresolved += [o for o in outcome.unresolved(cluster) if o.id not in left_out]
+        # A subject that now fails for another cause has not resolved its problem.
+        resolved += [e.finding for e in change.resolved if not e.suggestion and not e.absorbed_by]
+
+    if team:
+        unresolved = [offender for offender in unresolved if offender.team == team]
+        resolved = [offender for offender in resolved if offender.team == team]
+    return unresolved, resolved
 
 
 def _first(texts: list[str], limit: int | None, noun: str) -> list[str]:

@@ -101,9 +101,8 @@ class Rollout:
 
         # A program whose database is away answers with an error, or stops being ready.
         in_other_gap = any(first <= end and start <= last for first, last in self._other_gaps)
-        if in_other_gap and (
-            sample.outcome is RequestOutcome.ERROR or (had_no_pod and not self._stops_all())
-        ):
+        became_unready = had_no_pod and not self._stops_all()
+        if in_other_gap and (sample.outcome is RequestOutcome.ERROR or became_unready):
             return _DEPENDENCY
 
         if had_no_pod:
@@ -178,7 +177,7 @@ class Rollout:
         periods = sorted(period for times in selected for period in times.ready)
 
         # Nothing is known about the time before the recording, when the Service answered.
-        recorded_from = min((times.ready[0][0] for times in self._servers), default=start)
+        recorded_from = min((times.first_ready for times in self._servers), default=start)
         covered = max(start, recorded_from)
         for first, last in periods:
             if first <= covered + _SAME_TIME:
@@ -187,7 +186,7 @@ class Rollout:
 
     def _stops_all(self) -> bool:
         """Whether each pod was deleted before the first new one was ready."""
-        first_ready = min((times.ready[0][0] for times in self._starting), default=math.inf)
+        first_ready = min((times.first_ready for times in self._starting), default=math.inf)
         return all(times.deleted < first_ready for times in self._servers if not times.is_new)
 
     def _is_single(self) -> bool:
@@ -208,7 +207,7 @@ class Rollout:
         for workload in self._step.after.workloads().values():
             own = [times for times in pods if times.ready and pods_of(workload, [times.pod])]
             deletions = [times.deleted for times in own if not times.is_new]
-            starts = [times.ready[0][0] for times in own if times.is_new]
+            starts = [times.first_ready for times in own if times.is_new]
             if len(deletions) == 1 and starts and deletions[0] < min(starts):
                 gaps.append((deletions[0], min(starts) + _PROBE_PERIOD))
         return gaps

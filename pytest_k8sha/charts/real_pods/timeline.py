@@ -31,6 +31,10 @@ class PodTimes:
     deleted: float = math.inf
     gone: float = math.inf
 
+    @property
+    def first_ready(self) -> float:
+        return min((start for start, _ in self.ready), default=math.inf)
+
     def is_ready_within(self, start: float, end: float) -> bool:
         return any(first <= end and start <= last for first, last in self.ready)
 

@@ -15,7 +15,7 @@ from pytest_k8sha.cli.results import recorded_run
 from pytest_k8sha.core import clock, files
 from pytest_k8sha.core.errors import FileProblem, write_errors
 from pytest_k8sha.core.exit_codes import NOTHING_EVALUATED
-from pytest_k8sha.core.text import one_line
+from pytest_k8sha.core.text import one_line, plural
 
 if TYPE_CHECKING:
     from datetime import date, datetime
@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.drills.continuity.files import Files
     from pytest_k8sha.drills.continuity.history import History
 
+_NOTHING_CHECKED = "nothing was checked: the files have no service, drill, improvement or incident"
 _MAX_HEADS = 3
 """How many heads of indexes a notification carries. More would not fit into a chat message."""
 
@@ -103,7 +104,6 @@ def check(
     """
     from dataclasses import asdict
 
-    from pytest_k8sha.core.text import plural
     from pytest_k8sha.drills.continuity import files, metrics, review
 
     opened, history, day = _load(paths, records, today)
@@ -123,33 +123,25 @@ def check(
 
     is_empty = not (findings or opened.incidents or any(opened.counts.values()))
     if as_json:
-        console.dump(
-            {
-                "findings": [asdict(finding) for finding in findings],
-                "notes": [asdict(note) for note in notes],
-                "fixed": [asdict(change) for change in fixed],
-            }
-        )
+        groups = {"findings": findings, "notes": notes, "fixed": fixed}
+        console.dump({name: list(map(asdict, group)) for name, group in groups.items()})
     else:
-        for change in fixed:
-            console.say(one_line(f"fixed: {change}"))
-        for finding in findings:
-            console.say(one_line(finding))
-        for note in notes:
-            console.say(one_line(f"note: {note}"))
-
-        count = plural(len(findings), "finding")
-        # `counts` has the services, the drills and the improvements, in this order.
-        services, drills, entries = (plural(number, name) for name, number in opened.counts.items())
-        console.say(f"{count} as of {day} in {services}, {drills} and {entries}")
+        lines = [f"fixed: {change}" for change in fixed]
+        lines += [*map(str, findings), *(f"note: {note}" for note in notes)]
+        lines.append(_totals(opened, len(findings), day))
         if is_empty:
-            console.say(
-                "nothing was checked: the files have no service, drill, improvement or incident"
-            )
+            lines.append(_NOTHING_CHECKED)
+        console.say_all(map(one_line, lines))
 
     if is_empty:
         sys.exit(NOTHING_EVALUATED)
     sys.exit(1 if findings else 0)
+
+
+def _totals(opened: Files, findings: int, day: date) -> str:
+    # `counts` has the services, the drills and the improvements, in this order.
+    services, drills, entries = (plural(number, name) for name, number in opened.counts.items())
+    return f"{plural(findings, 'finding')} as of {day} in {services}, {drills} and {entries}"
 
 
 @bcp.command("update")
@@ -264,9 +256,8 @@ def calendar(
     if ics and entries:
         _write(ics, as_icalendar(entries))
     if as_json:
-        console.dump(
-            {"as_of": day, "drills": [entry.as_dict() for entry in entries], "overdue": overdue}
-        )
+        described = [entry.as_dict() for entry in entries]
+        console.dump({"as_of": day, "drills": described, "overdue": overdue})
     else:
         _show(entries, opened, day, year)
         console.say_all(late_improvements)

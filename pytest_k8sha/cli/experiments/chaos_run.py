@@ -84,9 +84,9 @@ def run(
     experiments = files.load(paths)
     abort = Abort.parse(abort_if) if abort_if else None
     if not url and (abort or objective or control):
-        raise UsageError(
-            "--objective, --abort-if and --control need a probe", remedy="give --probe URL"
-        )
+        problem = "--objective, --abort-if and --control need a probe"
+        raise UsageError(problem, remedy="give --probe URL")
+
     probe_of = partial(availability, rate=rate, timeout=timeout, objective=objective)
     if url:
         probe_of(url)  # validate before a cluster is created
@@ -98,7 +98,7 @@ def run(
 
     judge = Judge()
     manual_abort = ManualAbort()
-    data = dict[str, Any]()
+    measurements = dict[str, Any]()
     error: K8shaError | None = None
     with (
         Interruption() as interruption,
@@ -117,7 +117,7 @@ def run(
                     )
                     comparison = trial.judged(probe, judge, compare=control, say=view.say)
                 if comparison:
-                    data["comparison"] = comparison
+                    measurements["comparison"] = comparison
             except NotRecovered as stopped:
                 error = stopped
             except UsageError, EnvironmentFailure:
@@ -126,16 +126,12 @@ def run(
                 error = stopped
 
             if probe is not None:
-                data["probe"] = f"{probe.target.name}: {chaos_view.figures(probe)}"
+                measurements["probe"] = f"{probe.target.name}: {chaos_view.figures(probe)}"
 
         # Print before the teardown, which may fail if a fault could not be undone.
         verdict, reason = judge.conclude(error)
-        summary = {
-            "verdict": str(verdict),
-            "reason": reason,
-            "findings": [f.as_dict() for f in judge.findings],
-            **data,
-        }
+        findings = [finding.as_dict() for finding in judge.findings]
+        summary = {"verdict": str(verdict), "reason": reason, "findings": findings, **measurements}
         if as_json:
             console.dump(summary | {"timelines": judge.timelines, "tables": judge.tables})
         else:
@@ -179,9 +175,8 @@ def _cluster(
         # A first Ctrl-C must not interrupt the removal of the faults.
         interruption.hold()
         remains += sweep(folder.path, settings, registry, lambda _: None, ways=WAYS).remains
-        remains += [
-            f"{item.what} on {item.cluster}: {item.problem}" for item in provisioner.dismiss(folder)
-        ]
+        for item in provisioner.dismiss(folder):
+            remains.append(f"{item.what} on {item.cluster}: {item.problem}")
         folder.close(clean=not remains)
         for text in remains:
             _note(f"remains: {text}")
@@ -200,10 +195,8 @@ def _show(summary: dict[str, Any]) -> None:
     if summary.get("probe"):
         console.say(summary["probe"])
     if summary.get("comparison"):
-        rows = [
-            [name, values["control"], values["fault"]]
-            for name, values in summary["comparison"].items()
-        ]
+        metrics = summary["comparison"].items()
+        rows = [[name, values["control"], values["fault"]] for name, values in metrics]
         console.table(["metric", "without a fault", "with the fault"], rows)
 
     console.say(f"{summary['verdict']}: {summary['reason']}")

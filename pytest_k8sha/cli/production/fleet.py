@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -14,6 +14,7 @@ from pytest_k8sha.core.errors import UsageError
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.base import ClusterState
+    from pytest_k8sha.models.fleet.drift_scope import LeftOut
     from pytest_k8sha.models.fleet.overview import Overview
 
 
@@ -115,10 +116,8 @@ def drift(
     declared = [drifts.Override.parse(text) for text in overrides]
     states = _states(contexts, kubeconfig, all_contexts=False)
     if len(states) < 2:
-        remedy = "name two with --context"
-        raise UsageError(
-            "drift compares two or more clusters", value=", ".join(states), remedy=remedy
-        )
+        problem = "drift compares two or more clusters"
+        raise UsageError(problem, value=", ".join(states), remedy="name two with --context")
 
     with opened(states) as clusters:
         # Every kind that the user named must be readable.
@@ -126,14 +125,12 @@ def drift(
         reading = drifts.gather(
             clusters, compared_kinds, namespace, timeout=timeout, optional=optional
         )
-        for problem in reading.problems.values():
-            raise problem
+        for error in reading.problems.values():
+            raise error
 
         by_cluster = reading.objects
         if not kinds and not namespace:
-            by_cluster = {
-                name: _outside_system_namespaces(objects) for name, objects in by_cluster.items()
-            }
+            by_cluster = {name: _outside_system(objects) for name, objects in by_cluster.items()}
         differences = drifts.compare(by_cluster, declared)
         other_kinds = drift_scope.other_kinds(clusters.values(), compared_kinds, optional)
 
@@ -149,27 +146,31 @@ def drift(
 
     if as_json:
         described = [difference.as_dict() for difference in differences]
-        document: dict[str, Any] = {
-            "objects": counts,
-            "differences": described,
-            "left_out": vars(left_out),
-        }
-        if skipped:
-            document["skipped"] = skipped
-        console.dump(document)
+        document = {"objects": counts, "differences": described, "left_out": vars(left_out)}
+        console.dump({**document, "skipped": skipped} if skipped else document)
     else:
-        for difference in differences:
-            console.say(str(difference))
-        for kind, reason in skipped.items():
-            console.say(f"{kind} was not compared: {reason}")
-        for part in left_out.parts():
-            console.say(f"Not compared: {part}")
-        if other_kinds:
-            console.say("--kind compares other kinds, and --json lists them all.")
-        read = ", ".join(f"{count} in {name}" for name, count in counts.items())
-        console.say(f"{len(differences)} differences; objects compared: {read}")
+        console.say_all(_drift_lines(differences, counts, skipped, left_out))
 
     sys.exit(1 if differences else 0)
+
+
+def _drift_lines(
+    differences: Sequence[object],
+    counts: dict[str, int],
+    skipped: dict[str, str],
+    left_out: LeftOut,
+) -> Iterator[str]:
+    """``counts`` has the compared objects of each cluster, and ``skipped`` the reason for each unread kind."""
+    yield from map(str, differences)
+    for kind, reason in skipped.items():
+        yield f"{kind} was not compared: {reason}"
+    for part in left_out.parts():
+        yield f"Not compared: {part}"
+    if left_out.kinds:
+        yield "--kind compares other kinds, and --json lists them all."
+
+    read = ", ".join(f"{count} in {name}" for name, count in counts.items())
+    yield f"{len(differences)} differences; objects compared: {read}"
 
 
 def show(result: Overview) -> None:
@@ -202,7 +203,7 @@ def show(result: Overview) -> None:
     console.say(f"{responding} of {len(result.statuses)} clusters responded in {result.took:.1f} s")
 
 
-def _outside_system_namespaces(objects: Iterable[dict[str, Any]]) -> list[dict[str, Any]]:
+def _outside_system(objects: Iterable[dict[str, Any]]) -> list[dict[str, Any]]:
     from pytest_k8sha.models.workloads.namespaces import is_system
 
     return [obj for obj in objects if not is_system(obj["metadata"].get("namespace", ""))]
@@ -221,10 +222,8 @@ def _states(
 
     names = kubeconfig.names(file) if all_contexts else list(dict.fromkeys(contexts))
     if all_contexts and not names:
-        raise UsageError(
-            "the kubeconfig has no context",
-            value=", ".join(str(path) for path in kubeconfig.paths(file)),
-        )
+        paths = ", ".join(map(str, kubeconfig.paths(file)))
+        raise UsageError("the kubeconfig has no context", value=paths)
 
     if names:
         return {name: ClusterState(name, "context", "", str(file or ""), name) for name in names}

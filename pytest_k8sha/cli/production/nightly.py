@@ -32,6 +32,7 @@ from pytest_k8sha.runs.selection import select
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.notifications.receivers import Receiver
+    from pytest_k8sha.nightly.failures import Failures
     from pytest_k8sha.nightly.night import Night
     from pytest_k8sha.nightly.outcome import NightOutcome
     from pytest_k8sha.nightly.team_receivers import TeamReceivers
@@ -192,6 +193,7 @@ def nightly(
         stack.enter_context(failures.notified())
         # Shards 0 to N-1 check clusters, and shard N reports. Without --shard, this process does both.
         index, shards = _shard(shard, night)
+        checking = index < shards
         reporting = not shard or index == shards
         if not reporting:
             failures.receivers = ()  # the last shard reports it
@@ -203,7 +205,7 @@ def nightly(
             _check_listen_address(listen)
 
         checks = select(selection, skip=options.split(skip))
-        trials = _trials(records, stack) if index < shards else None
+        trials = _trials(records, stack) if checking else None
         # --team and --namespace only narrow the reports, so that the store has whole records.
         request = RunRequest(
             cluster=cluster,
@@ -228,13 +230,13 @@ def nightly(
             with failures.collected():
                 retention.delete_old_nights(tonight, store_index, keep, failures.show)
 
-        if index < shards:
+        if checking:
             tonight.claim(index)
         tonight = store_index.start(shard or "", selection, options.split(skip))
         if store_index.warning:
             console.note(store_index.warning)
 
-        if index < shards:
+        if checking:
             with console.working("checking the clusters") as progress:
                 own_clusters = ", ".join(tonight.clusters_of(index)) or "no cluster"
                 progress(f"night {tonight.name}: checking {own_clusters}")
@@ -246,17 +248,7 @@ def nightly(
         # The first shard has the most clusters.
         longest_wait = silence + timeout * len(tonight.clusters_of(0))
         dead = tonight.await_shards(silence=silence, timeout=longest_wait)
-        folder = out
-        paths = {}
-        if not failures.errors:
-            with failures.collected():
-                paths = tonight.records(out, dead)
-
-        # The receivers still get the findings, and the store still gets the reports.
-        if failures.errors:
-            folder = stack.enter_context(temporary.folder())
-            paths = tonight.records(folder, dead)
-
+        folder, paths = _copy_records(tonight, dead, out, failures, stack)
         outcome = NightOutcome.of(tonight, paths, accepted, Selection.of(team, namespace))
         outcome.level = fail_on
         outcome.errors = failures.errors
@@ -294,8 +286,9 @@ def nightly(
             metrics.publish(outcome, out / "k8sha.prom", push, delivered=delivered)
 
         if unnotified:
+            teams = ", ".join(unnotified)
             failures.errors.append(
-                f"these teams were not notified: {', '.join(unnotified)}; the log has the reason"
+                f"these teams were not notified: {teams}; the log has the reason"
             )
         # The notification above has the errors that came before it.
         if failures.errors and not early_errors:
@@ -306,14 +299,9 @@ def nightly(
             console.note(index_line(store_index.head))
 
         console.note(history.write_page(tonight.store, accepted))
-        with ExitStack() as server:
-            port = None
-            if listen:
-                text = metrics.exposition(outcome, delivered=delivered)
-                port = server.enter_context(metrics.serving(listen, text))
-
-            stack.close()  # SIGTERM is no failure from here on
-            if port:
+        if listen:
+            with metrics.serving(listen, metrics.exposition(outcome, delivered=delivered)) as port:
+                stack.close()  # SIGTERM is no failure from here on
                 console.note(f"serving /metrics on port {port} for {linger:g} s")
                 clock.pause(linger)
 
@@ -363,17 +351,14 @@ def _night(records: str, name: str | None, clusters: list[str], shards: int) -> 
 
     name = name or default_name()
     if not re.fullmatch(NIGHT, name):
-        problem = (
-            "a night's name must consist of letters and digits, with . _ - allowed between them"
-        )
-        raise UsageError(problem, value=name)
+        rule = "must consist of letters and digits, with . _ - allowed between them"
+        raise UsageError(f"a night's name {rule}", value=name)
 
     store = open_store(records)
     baseline = Baseline.load(store)
     if name in baseline.nights:
-        raise UsageError(
-            "this night has already been reported", value=name, remedy="give another --night"
-        )
+        remedy = "give another --night"
+        raise UsageError("this night has already been reported", value=name, remedy=remedy)
 
     return Night(store, baseline, name, clusters, shards)
 
@@ -387,20 +372,31 @@ def _prepared(out: Path) -> Iterator[None]:
         with write_errors(out, remedy=remedy):
             out.mkdir(parents=True, exist_ok=True)
             if not marker.exists() and any(out.glob("record*.jsonl")):
-                raise UsageError(
-                    "the folder has records of another run", value=str(out), remedy=remedy
-                )
+                problem = "the folder has records of another run"
+                raise UsageError(problem, value=str(out), remedy=remedy)
 
             # The index lists the digests of the copies in this folder, so no other run may replace them.
             lock = stack.enter_context(marker.open("a"))
             if not file_locks.claim(lock.fileno()):
-                raise UsageError(
-                    "another nightly run is writing to the folder", value=str(out), remedy=remedy
-                )
+                problem = "another nightly run is writing to the folder"
+                raise UsageError(problem, value=str(out), remedy=remedy)
 
             for path in [*out.glob("record-*.jsonl"), *out.glob("teams/*/index.html")]:
                 path.unlink()
         yield
+
+
+def _copy_records(
+    tonight: Night, dead: dict[int, str], out: Path, failures: Failures, stack: ExitStack
+) -> tuple[Path, dict[str, list[Path]]]:
+    """Copies the night's records to ``out``, or after an error to a temporary folder. Returns it, and the copies."""
+    if not failures.errors:
+        with failures.collected():
+            return out, tonight.records(out, dead)
+
+    # The receivers still get the findings, and the store still gets the reports.
+    folder = stack.enter_context(temporary.folder())
+    return folder, tonight.records(folder, dead)
 
 
 def _write_reports(outcome: NightOutcome, folder: Path, *, team_pages: bool) -> None:

@@ -18,6 +18,9 @@ from pytest_k8sha.runs import inputs
 if TYPE_CHECKING:
     from pytest_k8sha.drills.continuity.drill_record import DrillResult
 
+_WARNINGS = 2
+_WARNING_ROWS = 4
+"""Without --details, the number of warnings about damaged records, and the rows of each."""
 
 _EPILOG = """
 With --team or --namespace, a check that failed only for other teams has passed if it finished and passed for
@@ -104,27 +107,16 @@ def report(
     folder = out or current_files[0].parent
     result = drill.load(current_files)
     if result:
-        if exceptions:
-            raise UsageError(
-                "--exceptions does not apply to a drill, whose verdict is the recorded one"
-            )
-
-        if team or namespace or any(exported.values()):
-            problem = (
-                "--team, --namespace, --sarif, --junit, --openreports and "
-                "--dot do not apply to the report of a drill"
-            )
-            raise UsageError(problem)
-
+        has_run_options = bool(team or namespace or any(exported.values()))
+        _refuse_for_drill(exceptions, has_run_options=has_run_options)
         _drill_report(
             result, earlier_files, folder, controls_file, with_pdf=with_pdf, as_json=as_json
         )
         return
 
     if controls_file:
-        raise UsageError(
-            "--controls applies to the report of a drill, and the records contain no drill"
-        )
+        problem = "--controls applies to the report of a drill, and the records contain no drill"
+        raise UsageError(problem)
 
     exceptions_file = inputs.read_exceptions(exceptions)
     model = teams.select(load(current_files), team, namespace)
@@ -136,36 +128,38 @@ def report(
             current_files, folder, model=model, earlier=earlier_model or (), exceptions=accepted
         )
         exports.write(model, new=None, **exported)
-        printed = {}
+        written = {"page": str(page.resolve())}
         if with_pdf:
             comparison = compare(model, earlier_model) if earlier_model else None
             summary_page = run_page.render_summary(model, comparison)
             pdf_file = pdf.write(summary_page, page.with_name("report.pdf"))
-            printed["pdf"] = str(pdf_file.resolve())
+            written["pdf"] = str(pdf_file.resolve())
 
-        digests = list(model.digests)
-        if earlier_model:
-            digests += earlier_model.digests
-
+        digests = [*model.digests, *(earlier_model.digests if earlier_model else ())]
         if as_json:
             recorded_run.warn_of_damage(digests)
-            console.dump(
-                {"page": str(page.resolve()), **printed, **data(model, earlier_model, accepted)}
-            )
+            console.dump(written | data(model, earlier_model, accepted))
             return
 
         warnings = recorded_run.damage_warnings(digests)
         if not details:  # the result counts the damaged records
-            warnings = [screen.cut(line, 4) for line in warnings[:2]]
-
+            warnings = [screen.cut(line, _WARNING_ROWS) for line in warnings[:_WARNINGS]]
         for line in warnings:
             console.note(line)
 
-        closing = [f"report: {path}" for path in (page.resolve(), *printed.values())]
+        closing = [f"report: {path}" for path in written.values()]
         arguments = recorded_run.arguments(records, exceptions, team, namespace)
         overview = Overview(model, earlier_model, accepted, arguments, closing)
-        lines = overview.details() if details else overview.all_lines()
-        console.say_all(lines)
+        console.say_all(overview.details() if details else overview.all_lines())
+
+
+def _refuse_for_drill(exceptions: Path | None, *, has_run_options: bool) -> None:
+    if exceptions:
+        problem = "--exceptions does not apply to a drill, whose verdict is the recorded one"
+        raise UsageError(problem)
+    if has_run_options:
+        names = "--team, --namespace, --sarif, --junit, --openreports and --dot"
+        raise UsageError(f"{names} do not apply to the report of a drill")
 
 
 def _drill_report(
@@ -196,21 +190,13 @@ def _drill_report(
     changes = drill_changes.compare(earlier, result) if earlier else None
     if as_json:
         objectives = [objective.model_dump(mode="json") for objective in result.objectives.values()]
-        outcome = result.end.model_dump(mode="json") | {
-            "verdict": result.verdict,
-            "objectives": objectives,
-        }
+        outcome = result.end.model_dump(mode="json")
+        outcome |= {"verdict": result.verdict, "objectives": objectives}
         if changes:
             outcome["changes"] = asdict(changes)
-        console.dump(
-            {
-                **paths,
-                "drill": result.id,
-                "name": result.plan.name,
-                "intact": result.intact,
-                **outcome,
-            }
-        )
+
+        identity = {"drill": result.id, "name": result.plan.name, "intact": result.intact}
+        console.dump({**paths, **identity, **outcome})
         return
 
     console.say_all(terminal.report_lines(result, earlier))

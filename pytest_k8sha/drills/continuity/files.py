@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core import text_files
@@ -57,13 +57,8 @@ class Files:
 
     @property
     def all_documents(self) -> list[Document]:
-        every: list[Opened[Any]] = [
-            *self.impact_analyses,
-            *self.schedules,
-            *self.trackings,
-            *self.logs,
-        ]
-        return [opened.document for opened in every]
+        lists = (self.impact_analyses, self.schedules, self.trackings, self.logs)
+        return [opened.document for of_type in lists for opened in of_type]
 
     @property
     def drills(self) -> list[schedule.PlannedDrill]:
@@ -80,11 +75,8 @@ class Files:
     @property
     def checks(self) -> set[str]:
         """The ids of the checks that close improvements."""
-        return {
-            entry.verify_by.check
-            for entry in self.improvements
-            if entry.verify_by and entry.verify_by.check
-        }
+        criteria = [entry.verify_by for entry in self.improvements if entry.verify_by]
+        return {each.check for each in criteria if each.check}
 
     @property
     def counts(self) -> dict[str, int]:
@@ -125,39 +117,39 @@ def load(paths: Iterable[Path], *, required: bool = True) -> Files:
                 recognised = True
                 continue
 
-            try:
-                contents = documents.read(file)
-            except FileProblems as error:
-                if file == path or _mentions_key(file):
-                    problems += error.problems
-                    recognised = True
-                continue
-
-            for document in contents:
-                misspelt = _misspelt_keys(document)
-                if misspelt:
-                    problems += misspelt
-                    recognised = True
-                    continue
-                if file != path and not _looks_like_continuity_file(document):
-                    continue
-
-                try:
-                    if files.add(document):
-                        recognised = True
-                        loaded.add(file.resolve())
-                except FileProblems as error:
-                    problems += error.problems
-                    recognised = True
+            known_problems = len(problems)
+            if _add_file(files, file, problems, is_named=file == path):
+                loaded.add(file.resolve())
+            recognised |= file.resolve() in loaded or len(problems) > known_problems
 
         if required and not recognised and path.exists():
-            problems.append(
-                FileProblem(str(path), 0, "", f"has none of the keys {', '.join(KEYS)}")
-            )
+            message = f"has none of the keys {', '.join(KEYS)}"
+            problems.append(FileProblem(str(path), 0, "", message))
 
     if problems:
         raise FileProblems(problems)
     return files
+
+
+def _add_file(files: Files, file: Path, problems: list[FileProblem], *, is_named: bool) -> bool:
+    """Adds the valid documents of a file, and returns whether it had one. Adds its errors to ``problems``."""
+    try:
+        contents = documents.read(file)
+    except FileProblems as error:
+        if is_named or _mentions_key(file):
+            problems += error.problems
+        return False
+
+    has_added = False
+    for document in contents:
+        misspelt = _misspelt_keys(document)
+        problems += misspelt
+        if not misspelt and (is_named or _looks_like_continuity_file(document)):
+            try:
+                has_added |= files.add(document)
+            except FileProblems as error:
+                problems += error.problems
+    return has_added
 
 
 def add_found_file(files: Files, file: Path) -> None:

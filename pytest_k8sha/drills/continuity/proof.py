@@ -106,11 +106,8 @@ def _candidates(
 
 
 def _by_drill(drill: DrillResult) -> Proof:
-    notes = [
-        f"{name} {entry.measured} {entry.unit}"
-        for name, entry in drill.objectives.items()
-        if entry.measured
-    ]
+    objectives = drill.objectives.items()
+    notes = [f"{name} {each.measured} {each.unit}" for name, each in objectives if each.measured]
     heads = [record.head for record in drill.records]
     recorded = drill.recorded_afterwards.date() if drill.recorded_afterwards else None
     method = f"drill {drill.plan.name}"
@@ -120,9 +117,8 @@ def _by_drill(drill: DrillResult) -> Proof:
 def concerns(drill: DrillResult, improvement: Improvement) -> bool:
     """Whether the drill refers to the improvement, or the reverse."""
     criteria = improvement.verify_by
-    return improvement.id in drill.plan.verifies or (
-        criteria is not None and criteria.drill == drill.plan.name
-    )
+    names_drill = criteria is not None and criteria.drill == drill.plan.name
+    return names_drill or improvement.id in drill.plan.verifies
 
 
 def doubt(improvement: Improvement, history: History) -> str:
@@ -154,9 +150,8 @@ def _objections(drill: DrillResult, improvement: Improvement, criteria: Criteria
     """Yields the reasons why a run of a drill does not prove an improvement."""
     if drill.verdict is not Verdict.PASSED or drill.end.status != "completed":
         yield f"has not passed: {outcome(drill)}"
-    if criteria.finding and any(
-        finding.subject == criteria.finding for finding in drill.end.findings
-    ):
+    subjects = {finding.subject for finding in drill.end.findings}
+    if criteria.finding and criteria.finding in subjects:
         yield f"still has the finding {criteria.finding!r}"
 
     if criteria.after or improvement.id not in drill.plan.verifies:
@@ -168,6 +163,11 @@ def _objections(drill: DrillResult, improvement: Improvement, criteria: Criteria
         if drill.started.date() < improvement.created_at - timedelta(days=1):
             yield f"has not run since {improvement.created_at}"
 
+    yield from _unmet_criteria(drill, criteria)
+
+
+def _unmet_criteria(drill: DrillResult, criteria: Criteria) -> Iterator[str]:
+    """Yields how a run was easier than ``verify_by`` demands."""
     for name, limit in criteria.objectives.items():
         if against(drill.objectives.get(name), limit) is not Verdict.PASSED:
             yield f"passed, but did not show {name} within {limit:g}, the limit in `verify_by.objectives`"
@@ -190,11 +190,9 @@ def _by_check(criteria: Criteria, earliest: datetime, history: History) -> Proof
     cited: list[tuple[Line, RecordFile]] = []
     since = earliest.astimezone(UTC).isoformat(timespec="milliseconds")
     for cluster in criteria.clusters:
-        results = sorted(
-            _results(history, criteria.check, cluster), key=lambda result: result[0]["time"]
-        )
+        results = _results(history, criteria.check, cluster)
         newest = {}
-        for line, record in results:
+        for line, record in sorted(results, key=lambda result: result[0]["time"]):
             if line["time"] > since:
                 node_id = upgrade.result(line["data"])["current_nodeid"]
                 newest[node_id.rpartition("::")[2]] = line, record

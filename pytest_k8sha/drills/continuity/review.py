@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.plan_file import duration
 from pytest_k8sha.drills.continuity import proof
-from pytest_k8sha.drills.continuity.files import KEYS, Files
+from pytest_k8sha.drills.continuity.files import KEYS, Files, Opened
 from pytest_k8sha.drills.continuity.history import History, carried_out
 from pytest_k8sha.drills.continuity.improvements import PASSED, Improvement, Tracking
 from pytest_k8sha.drills.continuity.metrics import outdated
@@ -67,24 +67,20 @@ def contradictions(
 
 def _in_several_files(files: Files) -> Iterator[FileProblem]:
     """Reports the entries that an earlier file has too. Within one file, that is an error."""
-    lists: list[tuple[Document, str, str, list[str]]] = []
-    for bia in files.impact_analyses:
-        names = [service.name for service in bia.content.services]
-        lists.append((bia.document, "services", "name", names))
-    for tracking in files.trackings:
-        ids = [improvement.id for improvement in tracking.content.improvements]
-        lists.append((tracking.document, "improvements", "id", ids))
-    for log in files.logs:
-        ids = [incident.id for incident in log.content.incidents]
-        lists.append((log.document, "incidents", "id", ids))
-
     first: dict[tuple[str, str], Document] = {}
-    for document, key, field, values in lists:
-        for position, value in enumerate(values):
-            earlier = first.setdefault((key, value), document)
-            if earlier is not document:
-                message = f"{earlier.path} has {value!r} too; keep one of them, or rename one"
-                yield document.problem((key, position, field), message)
+    lists: list[tuple[Sequence[Opened[Any]], str, str]] = [
+        (files.impact_analyses, "services", "name"),
+        (files.trackings, "improvements", "id"),
+        (files.logs, "incidents", "id"),
+    ]
+    for of_type, key, field in lists:
+        for opened in of_type:
+            for position, entry in enumerate(getattr(opened.content, key)):
+                value = getattr(entry, field)
+                earlier = first.setdefault((key, value), opened.document)
+                if earlier is not opened.document:
+                    message = f"{earlier.path} has {value!r} too; keep one of them, or rename one"
+                    yield opened.document.problem((key, position, field), message)
 
 
 def unproved(files: Files, history: History) -> list[FileProblem]:
@@ -128,19 +124,13 @@ def unknown_recoveries(files: Files) -> list[FileProblem]:
     problems = []
     for opened in files.impact_analyses:
         for position, service in enumerate(opened.content.services):
-            dependencies = [
-                (name, opened.content.dependency(name)) for name in service.dependencies
-            ]
-            unknown = [
-                name
-                for name, dependency in dependencies
-                if dependency is None or dependency.rto is None
-            ]
+            known = {name: opened.content.dependency(name) for name in service.dependencies}
+            with_rto = {name for name, entry in known.items() if entry and entry.rto is not None}
+            unknown = [name for name in service.dependencies if name not in with_rto]
             if unknown:
+                field = ("services", position, "dependencies")
                 message = f"{service.name} depends on {_listed(unknown)}, for which no RTO is given"
-                problems.append(
-                    opened.document.problem(("services", position, "dependencies"), message)
-                )
+                problems.append(opened.document.problem(field, message))
     return problems
 
 
@@ -170,11 +160,10 @@ def _scenarios(bia: Bia) -> Problems:
         for objective in ("rto", "rpo"):
             field = f"estimated_{objective}"
             estimate = getattr(scenario, field)
-            late = [
-                entry
-                for entry in bia.services
-                if estimate is not None and getattr(entry, objective) < estimate
-            ]
+            if estimate is None:
+                continue
+
+            late = [entry for entry in bia.services if getattr(entry, objective) < estimate]
             if late:
                 promises = f"the {objective.upper()} of {_promises(late, objective)}"
                 message = f"{scenario.scenario}: {duration_text(estimate)} (estimated) is more than {promises}"
@@ -266,42 +255,35 @@ def _improvements(
 
 def _progress(entry: Improvement, today: date) -> Problems:
     """Yields the problems with an improvement's status, dates and verification."""
+    start = entry.estimated_start
     if entry.status == "completed":
-        if entry.completed_at is None:
-            yield ("status",), "is completed, and has no completed_at"
-        elif entry.created_at and entry.completed_at < entry.created_at:
-            yield ("completed_at",), f"was completed on {entry.completed_at}, before it was created"
+        yield from _completion(entry)
+    elif entry.status != "cancelled" and entry.overdue(today):
+        message = f"was due on {entry.estimated_completion} and is {entry.status}"
+        yield ("estimated_completion",), message
+    elif entry.status in {"open", "planned"} and start and start < today:
+        yield ("estimated_start",), f"was to begin on {start} and is {entry.status}"
 
-        if entry.verification is None:
-            yield (
-                ("status",),
-                "is completed, and has no verification: name the drill or check that passed",
-            )
-        elif not entry.verification.passed:
-            result = entry.verification.result or "missing"
-            message = f"is completed, and the result of its verification is {result!r}; allowed: {', '.join(PASSED)}"
-            yield ("verification", "result"), message
-        elif entry.verify_by and not entry.record_heads:
-            name = entry.verify_by.drill or entry.verify_by.check
-            yield (
-                ("status",),
-                f"is completed without a record: `k8sha bcp update` adds it when {name} has passed",
-            )
-    elif entry.status != "cancelled":
-        if entry.overdue(today):
-            yield (
-                ("estimated_completion",),
-                f"was due on {entry.estimated_completion} and is {entry.status}",
-            )
-        elif (
-            entry.status in {"open", "planned"}
-            and entry.estimated_start
-            and entry.estimated_start < today
-        ):
-            yield (
-                ("estimated_start",),
-                f"was to begin on {entry.estimated_start} and is {entry.status}",
-            )
+
+def _completion(entry: Improvement) -> Problems:
+    if entry.completed_at is None:
+        yield ("status",), "is completed, and has no completed_at"
+    elif entry.created_at and entry.completed_at < entry.created_at:
+        yield ("completed_at",), f"was completed on {entry.completed_at}, before it was created"
+
+    if entry.verification is None:
+        message = "is completed, and has no verification: name the drill or check that passed"
+        yield ("status",), message
+    elif not entry.verification.passed:
+        result = entry.verification.result or "missing"
+        message = f"is completed, and the result of its verification is {result!r}; allowed: {', '.join(PASSED)}"
+        yield ("verification", "result"), message
+    elif entry.verify_by and not entry.record_heads:
+        name = entry.verify_by.drill or entry.verify_by.check
+        message = (
+            f"is completed without a record: `k8sha bcp update` adds it when {name} has passed"
+        )
+        yield ("status",), message
 
 
 def _waiting(entry: Improvement, improvements: Mapping[str, Improvement]) -> Problems:
@@ -333,40 +315,28 @@ def _incidents(log: Log, services: list[Service], files: Files) -> Problems:
     for index, incident in enumerate(log.incidents):
         for position, name in enumerate(incident.services):
             if services and all(service.name != name for service in services):
-                yield (
-                    ("incidents", index, "services", position),
-                    f"no BIA file has a service {name!r}",
-                )
+                message = f"no BIA file has a service {name!r}"
+                yield ("incidents", index, "services", position), message
 
-        if not incident.time_of("recovered") or any(
-            entry.comes_from(incident.id) for entry in files.improvements
-        ):
+        has_improvement = any(entry.comes_from(incident.id) for entry in files.improvements)
+        if has_improvement or not incident.time_of("recovered"):
             continue
 
         outage = incident.time_to("recover") or 0
         field = ("incidents", index, "id")
         ending = "and no improvement names it as its source"
-        late = [
-            service
-            for service in services
-            if service.name in incident.services and service.rto < outage
-        ]
+        late = [each for each in services if each.name in incident.services and each.rto < outage]
         if late:
-            promises = f"the RTO of {_promises(late, 'rto')}"
-            yield (
-                field,
-                f"{incident.id} lasted {duration_text(outage)}, more than {promises}, {ending}",
-            )
+            lasted = f"{incident.id} lasted {duration_text(outage)}"
+            yield field, f"{lasted}, more than the RTO of {_promises(late, 'rto')}, {ending}"
         elif incident.severity in {"P1", "P2"}:
             yield field, f"{incident.id} is {incident.severity}, {ending}"
 
 
 def _metrics(tracking: Tracking) -> Problems:
     for field, value, figure in outdated(tracking):
-        yield (
-            field,
-            f"is {value}, but the improvements give {figure}; `k8sha bcp check --fix` corrects it",
-        )
+        remedy = "`k8sha bcp check --fix` corrects it"
+        yield field, f"is {value}, but the improvements give {figure}; {remedy}"
 
 
 def _promises(services: list[Service], objective: str) -> str:

@@ -213,9 +213,8 @@ def _points(nights: list[Night], cases: list[Case], now: datetime) -> list[Point
                 steps[index][case.team, mark.severity, mark.evaluated] += 1
             previous = mark
 
-        first_night, _ = case.changes[0]
         last_night, _ = case.changes[-1]
-        new[first_night] += case.new
+        new[case.first_night] += case.new
         fixed[last_night] += case.state == "fixed"
 
     points = []

@@ -79,6 +79,11 @@ class Case:
     counted: bool = True
     """False if another problem has taken its place, and counts for both."""
 
+    @property
+    def first_night(self) -> int:
+        night, _ = self.changes[0]
+        return night
+
 
 @dataclass(frozen=True)
 class Night:
@@ -223,7 +228,7 @@ class Cases:
 
         key = case.uid, entry.problem_id
         successor = self.open.get(key)
-        if successor is None or case.changes[0][0] < successor.changes[0][0]:
+        if successor is None or case.first_night < successor.first_night:
             # The earlier nights then count tonight's problems: another grouping must not look like progress.
             successor = replace(
                 case,
@@ -268,23 +273,18 @@ class Cases:
         if problem:
             _confirm(case, problem, tonight)
 
-        marks: list[tuple[State, str]] = []
+        absences = []
         for id_, entry in before.items():
             if id_ in case.findings:
                 continue
             absorber = tonight.changes.absorber(entry) if is_tonights else None
-            mark = self._absence(case, entry, absorber, tonight)
-            if mark:
+            absence = self._absence(case, entry, absorber, tonight)
+            if absence:
                 case.findings[id_] = replace(entry, absorbed_by=absorber.id) if absorber else entry
-                marks.append(mark)
+                absences.append(absence)
 
         if not case.findings:
-            evaluation = tonight.changes.evaluation
-            deleted = all(evaluation.is_deleted(entry.finding) for entry in before.values())
-            case.state = "deleted" if deleted else "fixed"
-            case.reason = ""
-            case.closed = tonight.time
-            case.causes.clear()
+            _close(case, before, tonight)
             return
 
         if is_tonights:
@@ -295,21 +295,13 @@ class Cases:
         if not case.changes:
             case.first_severity = case.severity
 
-        if not problem:
-            # Of the reasons that keep the case open, "absorbed" comes first.
-            case.state, case.reason = min(marks, key=lambda mark: mark[0] != "absorbed")
-        elif severity_rank(case.severity) > severity_rank(case.first_severity):
-            case.state = "worse"
-            case.reason = f"its severity was {case.first_severity or 'unrated'}"
+        if problem:
+            case.reason = _how_worse(case, problem, before, tonight)
+            case.state = "worse" if case.reason else "open"
         else:
-            new = [tonight.new[f.id] for f in problem.findings if f.id in tonight.new]
-            gained = [finding for finding in new if not _is_reworded(finding, before.values())]
-            if before and gained:
-                case.worse = f"{gained[0].check} now also finds: {gained[0].seen}"
-            elif case.findings.keys() != before.keys():
-                case.worse = ""
-            case.state = "worse" if case.worse else "open"
-            case.reason = case.worse
+            # Of the reasons that keep the case open, "absorbed" comes first.
+            absorbed = [(state, reason) for state, reason in absences if state == "absorbed"]
+            case.state, case.reason = (absorbed or absences)[0]
 
     def _absence(
         self, case: Case, entry: OpenFinding, absorber: Offender | None, tonight: _Tonight
@@ -353,10 +345,8 @@ class Cases:
         mark = None
         if case.findings:
             mark = Mark(case.severity, case.state != "not evaluated", case.counted)
-        if not case.changes or case.changes[-1][1] != mark:
-            case.changes.append((len(self.nights), mark))
-        if not case.kinds or case.kinds[-1][1] != case.suggestion:
-            case.kinds.append((len(self.nights), case.suggestion))
+        _note_change(case.changes, len(self.nights), mark)
+        _note_change(case.kinds, len(self.nights), case.suggestion)
 
     def _remember(self, name: str, tonight: _Tonight, model: ReportModel) -> None:
         """Stores what later nights need to know: which checks were evaluated, and which clusters were checked."""
@@ -379,6 +369,14 @@ class Cases:
         self.nights.append(Night(name, time, bool(checked), tuple(sorted(missing))))
 
 
+def _note_change[Value](changes: list[tuple[int, Value]], night: int, value: Value) -> None:
+    if changes:
+        _, last_value = changes[-1]
+        if last_value == value:
+            return
+    changes.append((night, value))
+
+
 def _confirm(case: Case, problem: Problem, tonight: _Tonight) -> None:
     """Copies the texts and findings of tonight's problem into its case."""
     case.title = problem.title
@@ -393,6 +391,31 @@ def _confirm(case: Case, problem: Problem, tonight: _Tonight) -> None:
         # Of equal bindings, each case needs the finding about its own.
         is_shared = finding.id in tonight.shared
         case.findings[finding.id] = replace(entry, finding=finding) if is_shared else entry
+
+
+def _close(case: Case, last_findings: dict[str, OpenFinding], tonight: _Tonight) -> None:
+    evaluation = tonight.changes.evaluation
+    deleted = all(evaluation.is_deleted(entry.finding) for entry in last_findings.values())
+    case.state = "deleted" if deleted else "fixed"
+    case.reason = ""
+    case.closed = tonight.time
+    case.causes.clear()
+
+
+def _how_worse(
+    case: Case, problem: Problem, before: dict[str, OpenFinding], tonight: _Tonight
+) -> str:
+    """Returns how a case got worse, or nothing. A gained finding is remembered until its findings change again."""
+    if severity_rank(case.severity) > severity_rank(case.first_severity):
+        return f"its severity was {case.first_severity or 'unrated'}"
+
+    new = [tonight.new[f.id] for f in problem.findings if f.id in tonight.new]
+    gained = [finding for finding in new if not _is_reworded(finding, before.values())]
+    if before and gained:
+        case.worse = f"{gained[0].check} now also finds: {gained[0].seen}"
+    elif case.findings.keys() != before.keys():
+        case.worse = ""
+    return case.worse
 
 
 def _identities(clusters: list[ClusterView]) -> dict[str, str]:

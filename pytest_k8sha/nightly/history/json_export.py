@@ -24,9 +24,9 @@ def as_json(history: History) -> dict[str, Any]:
     return {
         "version": 1,
         "filter": selection,
-        "nights": [_night(point) for point in history.points],
+        "nights": list(map(_night, history.points)),
         "open": [_open_case(case, history) for case in history.open],
-        "closed": [_case(case) for case in history.closed],
+        "closed": list(map(_case, history.closed)),
         "time_to_fix": _time_to_fix(history),
         "expiring_exceptions": [_expiry(expiry) for expiry in history.expiring],
         "services": [_service(row) for row in history.faults.rows],
@@ -78,13 +78,7 @@ def _night(point: Point) -> dict[str, Any]:
         {"team": team, "severity": severity, "evaluated": evaluated, "problems": count}
         for (team, severity, evaluated), count in sorted(point.counts.items())
     ]
-    return {
-        **night,
-        "open": point.total(),
-        "new": point.new,
-        "fixed": point.fixed,
-        "counts": counts,
-    }
+    return night | {"open": point.total(), "new": point.new, "fixed": point.fixed, "counts": counts}
 
 
 def _case(case: Case) -> dict[str, Any]:

@@ -181,9 +181,8 @@ class Collector:
             self._notes[note] = None
 
     def _note_copy(self, name: str) -> None:
-        self._notes[
-            f"Results on a copy of {name} are not in the table: they prove no fault for the cluster."
-        ] = None
+        note = f"Results on a copy of {name} are not in the table: they prove no fault for the cluster."
+        self._notes[note] = None
 
     def _cluster(self, facts: Mapping[str, Any], argv: tuple[str, ...] = ()) -> _Cluster:
         """Returns the entry of a cluster, and creates it if it is new.
@@ -239,7 +238,7 @@ class Collector:
         return FaultTable(rows, list(dict.fromkeys(notes)))
 
 
-def _row_order(row: Row) -> tuple[bool, str, str, str, str]:
+def _row_order(row: Row) -> tuple[bool | str, ...]:
     has_failure = any(cell.state == "failed" for cell in row.cells)
     workload = row.workload
     return not has_failure, row.cluster, workload.namespace, workload.name, workload.kind
@@ -250,20 +249,17 @@ def _cell(cluster: _Cluster, workload: Ref, fault: str) -> Cell:
 
     A failure stands until the check or drill that failed has passed.
     """
-    latest = sorted(
-        (e for e in cluster.evidence.get(workload, {}).values() if e.fault == fault),
-        key=lambda e: e.time,
-    )
+    of_workload = cluster.evidence.get(workload, {}).values()
+    latest = [evidence for evidence in of_workload if evidence.fault == fault]
+    latest.sort(key=lambda evidence: evidence.time)
+
     failures = [evidence for evidence in latest if not evidence.passed]
     if failures:
-        checks = sorted(
-            evidence.source for evidence in failures if evidence.source in declared_trials()
-        )
-        again = (
-            commands.command(fault, workload, cluster.facts, cluster.option, checks)
-            if checks
-            else None
-        )
+        checks = sorted(each.source for each in failures if each.source in declared_trials())
+        if not checks:  # only drills failed
+            return Cell(fault, failures[-1])
+
+        again = commands.command(fault, workload, cluster.facts, cluster.option, checks)
         return Cell(fault, failures[-1], again)
 
     proofs = [evidence for evidence in latest if evidence.sufficient]
