@@ -34,6 +34,10 @@ _SET_LATER = frozenset(
     {"nodeName", "priority", "preemptionPolicy", "overhead", "ephemeralContainers"}
 )
 """The fields of a pod's spec that admission, the scheduler or a later request sets."""
+_SET_BY_ADMISSION = ("priority", "priorityClassName", "overhead")
+_ADMITTED_METADATA = ("labels", "annotations", "ownerReferences", "name")
+_REFUSALS = frozenset({400, 403, 404, 422})
+"""The HTTP statuses that are about the pod, and not about the server."""
 _MOUNTED = {"Secret": "secrets", "ConfigMap": "configmaps"}
 _NEEDED_FOR_ADMISSION = {
     "PriorityClass": "priorityclasses.scheduling.k8s.io",
@@ -116,32 +120,41 @@ class Admission:
         try:
             result.manifest = self._dry_run(replica)
         except ApiError as error:
-            if error.status not in {400, 403, 404, 422}:
+            if error.status not in _REFUSALS:
                 raise
-
-            message = error.message.partition(" is forbidden: ")[2] or error.message
-            if "ValidatingAdmissionPolicy" in message:
-                # A policy that cannot be configured, for example without its parameter, has decided nothing.
-                is_denied = "failed to configure" not in message
-            else:
-                is_denied = error.status == 403
-
-            if is_denied:
-                missing = self._missing_reference(replica, _NEEDED_FOR_ADMISSION)
-                text = f"admission rejects a new pod ({message})"
-                result.cause = Cause("rejected", text, root=missing.root if missing else None)
-            else:
-                result.conditions.append(
-                    f"the cluster admits a pod that the copy could not evaluate ({message})"
-                )
+            self._note_refusal(replica, error, result)
 
         # The scheduler would take a volume that was not read for a missing one.
         if replica.claims and self._source.snapshot.unread.keys() & set(VOLUMES):
             result.manifest = _without_claims(result.manifest)
             result.conditions.append("another node can mount its volumes, which could not be read")
 
+        self._note_webhooks_and_policies(replica, result)
+        quotas = self.quotas[replica.namespace]
+        result.exceeds_quota = bool(pod_quotas.rejection(quotas, result.manifest, predecessors))
+        return result
+
+    def _note_refusal(self, replica: Replica, error: ApiError, result: Replacement) -> None:
+        """Makes a denial the cause. Any other refusal leaves open what the real cluster would do."""
+        message = error.message.partition(" is forbidden: ")[2] or error.message
+        if "ValidatingAdmissionPolicy" in message:
+            # A policy that cannot be configured, for example without its parameter, has decided nothing.
+            is_denied = "failed to configure" not in message
+        else:
+            is_denied = error.status == 403
+
+        if is_denied:
+            missing = self._missing_reference(replica, _NEEDED_FOR_ADMISSION)
+            text = f"admission rejects a new pod ({message})"
+            result.cause = Cause("rejected", text, root=missing.root if missing else None)
+        else:
+            text = f"the cluster admits a pod that the copy could not evaluate ({message})"
+            result.conditions.append(text)
+
+    def _note_webhooks_and_policies(self, replica: Replica, result: Replacement) -> None:
+        """Adds the admission of the source that the copy does not run."""
         namespace = self._source.namespace_of(replica)
-        request = admission_requests.to_create(pod, namespace)
+        request = admission_requests.to_create(replica.pod, namespace)
         requests = [request]
         if not replica.template.get("nodeName"):
             requests.append(admission_requests.to_bind(namespace))
@@ -156,11 +169,6 @@ class Admission:
             if request.matched_by({**scope, "rules": scope.get("resourceRules")}):
                 result.conditions.append(f"ValidatingAdmissionPolicy {name} admits the new pods")
 
-        result.exceeds_quota = bool(
-            pod_quotas.rejection(self.quotas[replica.namespace], result.manifest, predecessors)
-        )
-        return result
-
     def _dry_run(self, replica: Replica) -> Object:
         """The pod with the priority and the default resources that it would get today."""
         pod = replica.pod
@@ -169,31 +177,22 @@ class Admission:
         for key in spec.keys() & {"affinity", "topologySpreadConstraints"}:
             spec[key] = _without_label_keys(spec[key])
 
-        priority_class = self._source.find(
-            "priorityclasses.scheduling.k8s.io", spec.get("priorityClassName", "")
-        )
+        class_name = spec.get("priorityClassName", "")
+        priority_class = self._source.find("priorityclasses.scheduling.k8s.io", class_name)
         # The class was the global default when the pod was created, and has been deleted since.
         if not priority_class and not replica.template.get("priorityClassName"):
             spec.pop("priorityClassName", None)
 
-        metadata = {
-            key: pod["metadata"].get(key)
-            for key in ("labels", "annotations", "ownerReferences", "name")
-        }
+        metadata = {key: pod["metadata"].get(key) for key in _ADMITTED_METADATA}
         # Admission may depend on who creates the pod, so the request is sent as its controller.
-        if not replica.has_operator and (
-            account := admission_requests.POD_CONTROLLERS.get(replica.controller)
-        ):
+        account = admission_requests.POD_CONTROLLERS.get(replica.controller)
+        if account and not replica.has_operator:
             client = client.impersonate(f"system:serviceaccount:kube-system:{account}")
 
         body = {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
         path = f"/api/v1/namespaces/{replica.namespace}/pods"
         admitted = client.request("POST", path, query={"dryRun": "All"}, body=body)["spec"]
-        changes = {
-            key: admitted[key]
-            for key in ("priority", "priorityClassName", "overhead")
-            if key in admitted
-        }
+        changes = {key: admitted[key] for key in _SET_BY_ADMISSION if key in admitted}
         for key in spec.keys() & {"containers", "initContainers"}:
             pairs = zip(spec[key], admitted.get(key, []), strict=True)
             changes[key] = [{**old, "resources": new.get("resources", {})} for old, new in pairs]

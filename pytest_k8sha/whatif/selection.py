@@ -70,23 +70,18 @@ class WhatIf:
 
     @property
     def pytest_options(self) -> list[str]:
+        options = [f"--k8sha-lose={selector}" for selector in self.lose]
+        options += [f"--k8sha-drain={selector}" for selector in self.drain]
+        options += [f"--k8sha-dependencies={path}" for path in self.dependencies]
         values = {"change": self.change, "base": self.base, "upgrade": self.upgrade}
-        return [
-            *(f"--k8sha-lose={selector}" for selector in self.lose),
-            *(f"--k8sha-drain={selector}" for selector in self.drain),
-            *(f"--k8sha-dependencies={path}" for path in self.dependencies),
-            *(f"--k8sha-{name}={value}" for name, value in values.items() if value),
-        ]
+        return options + [f"--k8sha-{name}={value}" for name, value in values.items() if value]
 
     def validate(self) -> None:
         """Raises `UsageError` or `FileProblems` for the mistakes that show without a cluster."""
         if self.base and not self.change:
             message = "the manifests before a change are specified, but no change"
-            raise UsageError(
-                message,
-                value=str(self.base),
-                remedy="add --change DIR, or --k8sha-change DIR for pytest",
-            )
+            remedy = "add --change DIR, or --k8sha-change DIR for pytest"
+            raise UsageError(message, value=str(self.base), remedy=remedy)
 
         # Each module is imported only if its option is given, to keep the start of a command fast.
         for selector in (*self.lost_nodes, *self.drain):

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
+from itertools import chain
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.conditions import is_condition_outdated
 from pytest_k8sha.core.kubernetes.objects import namespace_of
 from pytest_k8sha.core.kubernetes.ports import protocol_of
@@ -38,6 +40,8 @@ FAILING = {
     "Programmed": "False",
 }
 """The status by which each condition reports a problem."""
+
+_CHECKED_PARENTS = {("", "Service"), *((GROUP, kind) for kind in PARENTS)}
 
 
 @dataclass(frozen=True)
@@ -97,11 +101,8 @@ def references(gateways: GatewayObjects, *, live: bool = True) -> Iterator[Findi
     for route in gateways.selected(*ROUTES):
         yield from _check_route(gateways, route, live=live)
 
-    listeners: dict[str, list[Listener]] = {}
-    for listener in gateways.routes_by_listener:
-        listeners.setdefault(subject(listener.parent), []).append(listener)
-
-    for group in listeners.values():
+    by_parent = grouped((subject(each.parent), each) for each in gateways.routes_by_listener)
+    for group in by_parent.values():
         parent = group[0].parent
         names = ", ".join(listener.name for listener in group)
         yield from _Findings(parent).conclude(
@@ -154,10 +155,7 @@ def _check_parents(gateways: GatewayObjects, route: Object) -> Iterator[Finding]
     for index, ref in enumerate(refs):
         target = Reference.of(ref, route, GROUP, "Gateway")
         field = f"spec.parentRefs[{index}]"
-        if (target.group, target.kind) not in {
-            ("", "Service"),
-            *((GROUP, kind) for kind in PARENTS),
-        }:
+        if (target.group, target.kind) not in _CHECKED_PARENTS:
             yield findings.skipped(f"parent {target}", "this kind of parent is not checked")
             continue
 
@@ -168,69 +166,66 @@ def _check_parents(gateways: GatewayObjects, route: Object) -> Iterator[Finding]
                 code = f"missing-parent:{target.namespace}/{target.name}"
                 yield findings.failed(code, f"its parent {target} does not exist", remedy, field)
             elif target.group:  # a Service, the parent in a mesh, has no listeners
-                refusals = {
-                    listener: gateways.refusal(listener, route)
-                    for listener in gateways.listeners(parent, ref)
-                }
+                listeners = gateways.listeners(parent, ref)
+                refusals = {listener: gateways.refusal(listener, route) for listener in listeners}
                 accepting = [listener for listener, refusal in refusals.items() if not refusal]
                 if accepting:
                     attached.append(accepting)
                 else:
-                    finding = _not_attached(findings, target, ref, refusals, field)
-                    # A listener that matches the route can have refused only its namespace.
-                    if any(not gateways.mismatch(listener, route) for listener in refusals):
-                        finding = findings.in_this_namespace(gateways, finding)
-                    yield finding
+                    yield _not_attached(gateways, route, ref, refusals, field)
         except Inconclusive as error:
             yield findings.unknown(error.problem)
 
     if refs and len(attached) == len(refs):
-        served = {listener.hostname for listeners in attached for listener in listeners}
-        for host in hostnames(route):
-            if all(intersection(pattern, host) is None for pattern in served):
-                observation = f"its host name {host} matches no listener that accepts the route, so it is ignored"
-                remedy = "add a listener for the host name, or remove it from spec.hostnames"
-                yield findings.failed(
-                    f"hostname-not-served:{host}", observation, remedy, "spec.hostnames"
-                )
+        yield from _check_hostnames(route, chain.from_iterable(attached))
+
+
+def _check_hostnames(route: Object, listeners: Iterable[Listener]) -> Iterator[Finding]:
+    served = {listener.hostname for listener in listeners}
+    for host in hostnames(route):
+        if all(intersection(pattern, host) is None for pattern in served):
+            observation = (
+                f"its host name {host} matches no listener that accepts the route, so it is ignored"
+            )
+            remedy = "add a listener for the host name, or remove it from spec.hostnames"
+            code = f"hostname-not-served:{host}"
+            yield _Findings(route).failed(code, observation, remedy, "spec.hostnames")
 
 
 def _not_attached(
-    findings: _Findings, target: Reference, ref: Object, refusals: dict[Listener, str], field: str
+    gateways: GatewayObjects, route: Object, ref: Object, refusals: dict[Listener, str], field: str
 ) -> Finding:
     """Returns the failure of a route that no listener accepts. ``refusals`` has the reason of each."""
+    findings = _Findings(route)
+    target, section = _parent_key(ref, route)
     criteria = " and ".join(f"{key} {ref[key]}" for key in ("sectionName", "port") if key in ref)
-    location = "/".join(
-        str(part) for part in (target.namespace, target.name, ref.get("sectionName")) if part
-    )
+    location = "/".join(str(part) for part in (target.namespace, target.name, section) if part)
     if not refusals:
-        observation = f"its parent {target} has no listener" + (
-            f" that matches {criteria}" if criteria else ""
-        )
+        matching = f" that matches {criteria}" if criteria else ""
+        observation = f"its parent {target} has no listener{matching}"
         remedy = "set sectionName and port in parentRefs to the name and port of a listener"
         return findings.failed(f"missing-listener:{location}", observation, remedy, field)
 
-    reasons = "; ".join(
-        f"listener {listener.name} {refusal}" for listener, refusal in refusals.items()
-    )
+    reasons = "; ".join(f"listener {each.name} {refusal}" for each, refusal in refusals.items())
     remedy = (
         "attach the route to a listener that allows its namespace, kind and host names, or extend allowedRoutes of the "
         "listener with a selector for this namespace (from: All lets every namespace claim the listener's hosts)"
     )
-    return findings.failed(
-        f"route-not-allowed:{location}", f"{target} does not accept it: {reasons}", remedy, field
-    )
+    observation = f"{target} does not accept it: {reasons}"
+    finding = findings.failed(f"route-not-allowed:{location}", observation, remedy, field)
+
+    # A listener that matches the route can have refused only its namespace.
+    if any(not gateways.mismatch(listener, route) for listener in refusals):
+        return findings.in_this_namespace(gateways, finding)
+    return finding
 
 
 def _backend_refs(route: Object) -> Iterator[tuple[str, Object]]:
     """The backends that receive requests or mirrored requests, with their fields."""
     for number, rule in enumerate(mappings(mapping(route, "spec"), "rules")):
         field = f"spec.rules[{number}]"
-        refs = [
-            (f"{field}.backendRefs[{index}]", ref)
-            for index, ref in enumerate(mappings(rule, "backendRefs"))
-        ]
-        refs = [(path, ref) for path, ref in refs if ref.get("weight") != 0]
+        numbered = enumerate(mappings(rule, "backendRefs"))
+        refs = [(f"{field}.backendRefs[{i}]", ref) for i, ref in numbered if ref.get("weight") != 0]
         yield from refs
         for path, owner in [(field, rule), *refs]:
             for index, rule_filter in enumerate(mappings(owner, "filters")):
@@ -309,11 +304,8 @@ def _check_gateway(
             try:
                 if not gateways.is_granted(parent, target):
                     ignored.add("ResolvedRefs")
-                    yield findings.missing_grant(
-                        gateways,
-                        target,
-                        f"spec.listeners[name={listener.name}].tls.certificateRefs",
-                    )
+                    field = f"spec.listeners[name={listener.name}].tls.certificateRefs"
+                    yield findings.missing_grant(gateways, target, field)
             except Inconclusive as error:
                 yield findings.unknown(error.problem)
 
@@ -347,9 +339,10 @@ def _check_gateway_class(gateways: GatewayObjects, gateway: Object) -> Iterator[
     name = gateway["spec"].get("gatewayClassName")
     classes = gateways.index(GROUP, "GatewayClass").get("", {})
     conditions = mappings(mapping(gateway, "status"), "conditions")
-    if name in classes or any(
+    is_programmed = any(
         (c.get("type"), c.get("status")) == ("Programmed", "True") for c in conditions
-    ):
+    )
+    if name in classes or is_programmed:
         return
 
     if not classes:

@@ -59,11 +59,8 @@ class _Network:
 
     def selecting(self, pod: Pod, direction: Direction) -> list[Policy]:
         """Returns the policies that restrict the traffic of a pod in one direction."""
-        return [
-            p
-            for p in self.policies[pod.namespace.name]
-            if direction in p.directions and selects(p, pod)
-        ]
+        policies = self.policies[pod.namespace.name]
+        return [p for p in policies if direction in p.directions and selects(p, pod)]
 
     def between(self, source: str, target: str) -> list[Policy]:
         """Returns the policies that apply to a connection between two workloads."""
@@ -76,11 +73,8 @@ class _Network:
         pod = self.pods[workload]
         # Labels such as pod-template-hash change with every rollout.
         labels = {key: value for key, value in pod.labels.items() if not key.endswith("-hash")}
-        return (
-            replace(pod, labels=labels),
-            [self.selecting(pod, side) for side in directions],
-            self.rules.admin,
-        )
+        policies = [self.selecting(pod, side) for side in directions]
+        return replace(pod, labels=labels), policies, self.rules.admin
 
     def is_named(self, source: str, target: str, port: PortRange) -> bool:
         """Whether a rule at either end allows the connection by naming the other end."""
@@ -95,6 +89,20 @@ class _Network:
             for direction, (pod, peer) in sides.items()
             for policy in without_blanket_rules(self.selecting(pod, direction))
         )
+
+    def admits_on_purpose(
+        self, source: str, target: str, ports: set[PortRange], *, is_between_teams: bool
+    ) -> bool:
+        """Whether the policies suggest that a connection is needed."""
+        # A rule that admits every source does not show that another team needs the connection.
+        if is_between_teams:
+            return any(self.is_named(source, target, port) for port in ports)
+        return bool(self.selecting(self.pods[target], "Ingress"))
+
+    def in_use(self, target: str, ports: set[PortRange]) -> set[PortRange]:
+        """A port that a workload does not declare is taken to be unused, unless it declares none."""
+        declared = self.ports[target]
+        return {port for port in ports if not declared or (port.protocol, port.start) in declared}
 
     def boundaries(self, source: str, target: str) -> Iterator[PortRange]:
         """Yields the ports that the target declares or a policy names. Between them, the answer cannot change."""
@@ -256,9 +264,7 @@ def _compare(
     if source not in before.ports or target not in before.ports:
         return  # a new workload had no connections
 
-    # A port that the target does not declare is taken to be unused, unless it declares none.
-    declared = after.ports[target]
-    lost = {port for port in old - new if not declared or (port.protocol, port.start) in declared}
+    lost = after.in_use(target, old - new)
     if not lost:
         return
 
@@ -266,12 +272,7 @@ def _compare(
     if is_within:
         text = "a connection within it is now blocked"
 
-    # A rule that admits every source does not show that another team needs the connection.
-    if is_between_teams:
-        was_admitted = any(before.is_named(source, target, port) for port in lost)
-    else:
-        was_admitted = bool(before.selecting(before.pods[target], "Ingress"))
-
+    was_admitted = before.admits_on_purpose(source, target, lost, is_between_teams=is_between_teams)
     were_ports_chosen = was_admitted and not old.issuperset(ports)
     is_cut_off = not new and (was_admitted or is_within)
     if _DNS in lost or were_ports_chosen or is_cut_off:
@@ -284,4 +285,6 @@ def _compare(
 def _team(namespace: str, teams: Mapping[str, str]) -> str:
     """Returns how a finding names the owner of a namespace. A namespace without a team counts as its own team."""
     team = teams.get(namespace, PLATFORM if is_system(namespace) else UNASSIGNED)
-    return {PLATFORM: PLATFORM, UNASSIGNED: f"namespace {namespace}"}.get(team, f"team {team}")
+    if team == PLATFORM:
+        return PLATFORM
+    return f"namespace {namespace}" if team == UNASSIGNED else f"team {team}"

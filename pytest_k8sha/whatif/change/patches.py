@@ -74,9 +74,7 @@ class Trial:
 def places_pods(fix: Fix) -> bool:
     """Whether it changes the number of pods, or the nodes that they get."""
     paths = "spec.replicas", "spec.minReplicas", "spec.template.spec.topologySpreadConstraints"
-    return any(
-        value_at(c.body, path) for c in fix.changes if isinstance(c.body, dict) for path in paths
-    )
+    return any(value_at(change.body, path) for change in fix.changes for path in paths)
 
 
 class PatchRehearsal:
@@ -175,7 +173,8 @@ def _scenarios_that_can_differ(result: Rehearsal) -> list[Scenario]:
     return [*scenarios.survivable_zones(snapshot), *scenarios.nodes(snapshot), upgrade]
 
 
-def _pods(source: Source) -> set[tuple[str, str, str, bool]]:
+def _pods(source: Source) -> set[object]:
+    """Returns what tells whether two sources have the same pods in the same places."""
     return {(r.pod["metadata"]["uid"], r.workload, r.node, r.ready) for r in source.replicas}
 
 
@@ -253,21 +252,14 @@ def _fewer_replicas(result: Rehearsal, old: _Replicas, new: _Replicas) -> Iterat
     """
     for (event, workload), (lowest, after) in new.items():
         was_lowest, was_after = old.get((event, workload), (0, 0))
-        has_new_placement = resilience.placement(result.before, workload) != resilience.placement(
-            result.after, workload
-        )
+        placement = resilience.placement(result.after, workload)
+        has_new_placement = placement != resilience.placement(result.before, workload)
         if after < was_after:
-            yield harmful(
-                workload,
-                f"it has {after} ready replicas after {event}, instead of {was_after}",
-                "worse",
-            )
+            text = f"it has {after} ready replicas after {event}, instead of {was_after}"
+            yield harmful(workload, text, "worse")
         elif has_new_placement and was_lowest and not lowest:
-            yield harmful(
-                workload,
-                f"it has no ready replica during {event}, instead of {was_lowest}",
-                "worse",
-            )
+            text = f"it has no ready replica during {event}, instead of {was_lowest}"
+            yield harmful(workload, text, "worse")
 
 
 def _attribute(finding: Finding, trials: Sequence[Trial], after: State) -> None:

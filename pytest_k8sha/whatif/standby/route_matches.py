@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.clusters.dependencies.routes import route_references
 from pytest_k8sha.core.kubernetes.objects import namespace_of, value_at
@@ -78,19 +78,28 @@ def _reaches_service(wanted: RouteMatch, matches: Sequence[RouteMatch]) -> bool:
     return any(m.service == wanted.service and m.precedence == highest for m in including)
 
 
-def _parts(route: Object) -> Iterator[tuple[Object, str, str, Object]]:
-    """Splits a route into specs with one match each. Yields each with its path, path type and conditions."""
+class _Part(NamedTuple):
+    """The spec of a route that is cut down to one match."""
+
+    spec: Object
+    path: str
+    path_type: str
+    conditions: Object
+
+
+def _parts(route: Object) -> Iterator[_Part]:
     spec = route.get("spec") or {}
     if route["kind"] == "Ingress":
-        yield {"defaultBackend": spec.get("defaultBackend")}, "/", "Prefix", {}
+        yield _Part({"defaultBackend": spec.get("defaultBackend")}, "/", "Prefix", {})
         for rule in spec.get("rules") or ():
             for entry in value_at(rule, "http.paths") or ():
                 part = {"rules": [rule | {"http": {"paths": [entry]}}]}
-                yield part, entry.get("path", ""), entry.get("pathType", ""), {}
+                yield _Part(part, entry.get("path", ""), entry.get("pathType", ""), {})
         return
 
     for rule in spec.get("rules") or ():
         for match in rule.get("matches") or [{}]:
             path = match.get("path") or {}
             conditions = {key: value for key, value in match.items() if key != "path"}
-            yield spec | {"rules": [rule]}, path.get("value", ""), path.get("type", ""), conditions
+            part = spec | {"rules": [rule]}
+            yield _Part(part, path.get("value", ""), path.get("type", ""), conditions)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
-from functools import cached_property
+from functools import cached_property, partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.dependencies.routes import GATEWAY_API, ROUTE_KINDS
@@ -78,25 +78,32 @@ class StandbyRoutes:
             is_generated = bool(original["metadata"].get("ownerReferences"))
             return self._missing(original, "it does not exist", suggestion=is_generated)
 
-        ports = _ports(service)
-        lacking = sorted(_ports(original).keys() - ports.keys())
+        lacking = sorted(_ports(original).keys() - _ports(service).keys())
         if lacking and service["spec"].get("type") != "ExternalName":
             return self._missing(service, f"it lacks port {listed(lacking)}")
         if not service["spec"].get("selector"):
             return self._missing(service, "it has no selector", suggestion=True)
 
+        failure = self._judge_backends(key, scale_up, original, service)
+        return self._judge_exposure(key, original, service) if failure is None else failure
+
+    def _judge_backends(
+        self, key: _Key, scale_up: ScaleUp, original: Object, service: Object
+    ) -> Finding | None:
+        """Returns a failure if a port of the Service would not lead to a pod."""
+        ports = _ports(service)
         backends = self._backends(key)
         remedy = f"make its selector and target ports match the pods of {scale_up.pair.standby}"
+        failed = partial(Finding.failed, service, code="no-backend", remedy=remedy)
         if not backends:
-            return Finding.failed(service, "it selects no pod", code="no-backend", remedy=remedy)
+            return failed("it selects no pod")
 
         for number, port in _ports(original).items():
             # A port that the template lacks in the primary too belongs to an injected sidecar, or is not in use.
             works_in_primary = target_port_number(port, scale_up.pair.primary.pod)
             works = any(target_port_number(ports[number], backend.pod) for backend in backends)
             if works_in_primary and not works:
-                text = f"its pods have no port named {target_of(ports[number])}"
-                return Finding.failed(service, text, code="no-backend", remedy=remedy)
+                return failed(f"its pods have no port named {target_of(ports[number])}")
 
         for number, port in _ports(original).items():
             target = target_of(ports[number])
@@ -104,10 +111,8 @@ class StandbyRoutes:
             if target != target_of(port) and not is_declared:
                 # A container may listen on a port that it does not declare.
                 text = f"its target port {target} is not the primary's {target_of(port)}, and no pod declares it"
-                return Finding.failed(
-                    service, text, code="no-backend", remedy=remedy, suggestion=True
-                )
-        return self._judge_exposure(key, original, service)
+                return failed(text, suggestion=True)
+        return None
 
     def _judge_exposure(self, key: _Key, original: Object, service: Object) -> Finding | None:
         """Compares how clients outside the cluster reach a Service."""
@@ -214,9 +219,8 @@ class StandbyRoutes:
         # The cause has its own finding, so the route is no further problem.
         failed = [name for namespace, name in keys if (namespace, name) in self._failed]
         if failed:
-            return Finding.inconclusive(
-                route, f"it needs Service {listed(failed)}, which is missing or differs"
-            )
+            text = f"it needs Service {listed(failed)}, which is missing or differs"
+            return Finding.inconclusive(route, text)
 
         for name in (str(ObjectRef.of(route)), *_parents(route)):
             broken = self._broken.get(name)
@@ -234,12 +238,16 @@ class StandbyRoutes:
             text = f"{lacking} does not exist"
             return Finding.failed(route, text, code="no-backend", remedy=f"create {lacking}")
 
-        for key in keys:
-            scale_ups = [self._scale_ups.get(str(backend)) for backend in self._backends(key)]
+        return self._judge_services_of(route, keys)
+
+    def _judge_services_of(self, route: Object, keys: list[_Key]) -> Finding:
+        for namespace, name in keys:
+            backends = self._backends((namespace, name))
+            scale_ups = [self._scale_ups.get(str(backend)) for backend in backends]
             if not scale_ups:
-                return Finding.skipped(route, f"Service {key[1]} selects no known workload")
+                return Finding.skipped(route, f"Service {name} selects no known workload")
             if all(scale_up and scale_up.findings for scale_up in scale_ups):
-                return Finding.inconclusive(route, f"Service {key[1]} may have no pod, or too few")
+                return Finding.inconclusive(route, f"Service {name} may have no pod, or too few")
         return Finding.passed(route, "each of its Services leads to a pod")
 
     def _lacking_object(self, route: Object, original: Object) -> str:

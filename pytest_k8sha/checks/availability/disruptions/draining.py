@@ -78,6 +78,10 @@ class DrainResult:
     blockages: dict[Target, Blockage] = field(default_factory=dict)
     """The ``blocked`` pods that a PodDisruptionBudget blocks permanently."""
 
+    @property
+    def fault(self) -> str:
+        return f"drain of {self.node}"
+
 
 @check(
     "AVL-NOD-002",
@@ -290,71 +294,66 @@ def check_drain(drained: DrainResult, judge: Judge) -> None:
     An experiment whose drain is still waiting for a replacement pod, or finds no pod to evict, is
     inconclusive.
     """
-    fault = f"drain of {drained.node}"
     limit = drained.threshold.within
     rule = f"a drain ends within {limit:g} s ({drained.threshold.source}), respecting budgets"
-    by_pod = {(t.namespace, t.name): t for t in drained.blocked}
-    ended = max(drained.evicted.values(), default=drained.began)
-    evicted = {(t.namespace, t.name) for t in drained.evicted}
-    for workload, names, transition in drained.moved:
-        blocked = [
-            by_pod[workload.namespace, n] for n in names if (workload.namespace, n) in by_pod
-        ]
-        name = f"{workload} whole elsewhere after"
-        duration = MeasuredDuration.until(transition, workload, fault, "replaced", limit, name)
-        if blocked:
-            reasons = "; ".join(
-                f"{target.name}: {_describe_refusal(drained, target)}" for target in blocked
-            )
-            observation = f"{len(blocked)} of {len(names)} pods on {drained.node} could not be evicted: {reasons}"
-            remedy = _remedy(drained, blocked)
-            duration.missed(
-                judge, seen=observation, rule=rule, remedy=remedy, code="eviction-blocked"
-            )
-        elif evicted.isdisjoint((workload.namespace, n) for n in names):
-            reason = f"none of its pods on {drained.node} was evicted: they had already terminated or been deleted"
-            judge.skipped(workload, reason)
-        else:
-            observation = (
-                f"evicted from {drained.node}, {transition.describe('fully ready on other nodes')}"
-            )
-            if transition.hi is None:
-                observation += f": {drained.reasons.get(str(workload)) or 'its pods on other nodes are not all ready'}"
-            duration.judge(judge, seen=observation, rule=rule)
-
-    # A blocked pod that belongs to none of those workloads gets a finding of its own.
-    covered = {(workload.namespace, name) for workload, names, _ in drained.moved for name in names}
-    for target in drained.blocked:
-        if (target.namespace, target.name) not in covered:
-            description = (
-                f"it could not be evicted from {drained.node}: {_describe_refusal(drained, target)}"
-            )
-            judge.failed(
-                target,
-                seen=description,
-                rule=rule,
-                remedy=_remedy(drained, [target]),
-                code="eviction-blocked",
-            )
-
-    for target, transition in drained.ended.items():
-        if transition.hi is None or transition.hi > limit:
-            observation = (
-                f"it was evicted from {drained.node}, and {transition.describe('terminated')}"
-            )
-            remedy = "see its metadata.finalizers and terminationGracePeriodSeconds"
-            duration = MeasuredDuration.until(
-                transition, target, fault, "ended", limit, f"{target} ended"
-            )
-            duration.judge(judge, seen=observation, rule=rule, remedy=remedy)
-
-    for target in drained.left:
-        judge.skipped(
-            target, f"it has no controller to recreate it, and was left on {drained.node}"
-        )
+    _judge_moves(drained, judge, rule)
+    _judge_other_pods(drained, judge, rule)
 
     if drained.evicted and not drained.blocked:
-        judge.measure("all evictions let through after", round(ended - drained.began, 2), "s")
+        seconds = max(drained.evicted.values()) - drained.began
+        judge.measure("all evictions let through after", round(seconds, 2), "s")
+
+
+def _judge_moves(drained: DrainResult, judge: Judge, rule: str) -> None:
+    """Judges whether each workload that had pods on the node was evicted, and got its replicas back in time."""
+    node = drained.node
+    limit = drained.threshold.within
+    refused = {(pod.namespace, pod.name): pod for pod in drained.blocked}
+    evicted = {(pod.namespace, pod.name) for pod in drained.evicted}
+    for workload, names, transition in drained.moved:
+        pods = [(workload.namespace, name) for name in names]
+        blocked = [refused[pod] for pod in pods if pod in refused]
+        label = f"{workload} whole elsewhere after"
+        duration = MeasuredDuration.until(
+            transition, workload, drained.fault, "replaced", limit, label
+        )
+
+        if blocked:
+            reasons = "; ".join(f"{pod.name}: {_describe_refusal(drained, pod)}" for pod in blocked)
+            seen = f"{len(blocked)} of {len(names)} pods on {node} could not be evicted: {reasons}"
+            remedy = _remedy(drained, blocked)
+            duration.missed(judge, seen=seen, rule=rule, remedy=remedy, code="eviction-blocked")
+        elif evicted.isdisjoint(pods):
+            reason = f"none of its pods on {node} was evicted: they had already terminated or been deleted"
+            judge.skipped(workload, reason)
+        else:
+            seen = f"evicted from {node}, {transition.describe('fully ready on other nodes')}"
+            if transition.hi is None:
+                seen += f": {drained.reasons.get(str(workload)) or 'its pods on other nodes are not all ready'}"
+            duration.judge(judge, seen=seen, rule=rule)
+
+
+def _judge_other_pods(drained: DrainResult, judge: Judge, rule: str) -> None:
+    """Reports the pods that no workload's finding covers: blocked, slow to terminate, or without a controller."""
+    node = drained.node
+    limit = drained.threshold.within
+    covered = {(workload.namespace, name) for workload, names, _ in drained.moved for name in names}
+    for pod in drained.blocked:
+        if (pod.namespace, pod.name) not in covered:
+            seen = f"it could not be evicted from {node}: {_describe_refusal(drained, pod)}"
+            remedy = _remedy(drained, [pod])
+            judge.failed(pod, seen=seen, rule=rule, remedy=remedy, code="eviction-blocked")
+
+    for pod, transition in drained.ended.items():
+        if transition.hi is None or transition.hi > limit:
+            seen = f"it was evicted from {node}, and {transition.describe('terminated')}"
+            remedy = "see its metadata.finalizers and terminationGracePeriodSeconds"
+            label = f"{pod} ended"
+            duration = MeasuredDuration.until(transition, pod, drained.fault, "ended", limit, label)
+            duration.judge(judge, seen=seen, rule=rule, remedy=remedy)
+
+    for pod in drained.left:
+        judge.skipped(pod, f"it has no controller to recreate it, and was left on {node}")
 
 
 def _describe_refusal(result: DrainResult, pod: Target) -> str:
@@ -365,10 +364,6 @@ def _describe_refusal(result: DrainResult, pod: Target) -> str:
 
 
 def _remedy(result: DrainResult, pods: list[Target]) -> str:
-    remedies = dict.fromkeys(
-        result.blockages[pod].remedy for pod in pods if pod in result.blockages
-    )
-    return (
-        "; ".join(remedies)
-        or "find out why its other pods are not ready, or which webhook refuses the eviction"
-    )
+    remedies = [result.blockages[pod].remedy for pod in pods if pod in result.blockages]
+    otherwise = "find out why its other pods are not ready, or which webhook refuses the eviction"
+    return "; ".join(dict.fromkeys(remedies)) or otherwise

@@ -11,14 +11,14 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.checks.availability import control_sets
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated, WaitTimeout
 from pytest_k8sha.core.finding import Subject
-from pytest_k8sha.core.kubernetes.objects import Object
+from pytest_k8sha.core.kubernetes.objects import Object, name_of
 from pytest_k8sha.core.kubernetes.owners import owner_references
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.model import ObjectRef, nonce
@@ -93,17 +93,14 @@ def choose(cluster: Cluster) -> tuple[Object, list[Object]]:
     """Returns a schedulable node, preferably a worker, and its agents. Raises `NotEvaluated` if no known agent runs."""
     agents_by_node = agents(cluster)
     usable = {target.node for target in probe_pods.usable_nodes(cluster)}
-    nodes = [
-        n
-        for n in cluster.resource("v1", "Node").list()
-        if n["metadata"]["name"] in usable & {*agents_by_node}
-    ]
+    candidates = usable & agents_by_node.keys()
+    nodes = [n for n in cluster.resource("v1", "Node").list() if name_of(n) in candidates]
     if not nodes:
         problem = f"cluster {cluster.name} has no network agent with a known name: {', '.join(AGENT_PREFIXES)}"
         raise NotEvaluated(problem)
 
-    node = min(nodes, key=lambda n: (is_control_plane(n), n["metadata"]["name"]))
-    return node, agents_by_node[node["metadata"]["name"]]
+    node = min(nodes, key=lambda n: (is_control_plane(n), name_of(n)))
+    return node, agents_by_node[name_of(node)]
 
 
 @dataclass(frozen=True)
@@ -126,9 +123,7 @@ def _target_pods(
     targets = []
     for prefix in ("open", "shut"):
         labels = {LABEL: nonce(prefix)}
-        pod = probe_pods.pod_of(
-            labels[LABEL], labels, node["metadata"]["name"], image, (probe_pods.CONTROL,)
-        )
+        pod = probe_pods.pod_of(labels[LABEL], labels, name_of(node), image, (probe_pods.CONTROL,))
         pod["metadata"]["namespace"] = namespace
         service = _create_service(
             cluster, namespace, labels, type="NodePort", externalTrafficPolicy="Local"
@@ -136,9 +131,7 @@ def _target_pods(
         node_port = int(service["spec"]["ports"][0]["nodePort"])
         address = node_address(cluster, [node], (), node_port)
         if address is None:
-            raise Inconclusive(
-                f"node {node['metadata']['name']} cannot be reached from this machine"
-            )
+            raise Inconclusive(f"node {name_of(node)} cannot be reached from this machine")
 
         pods.append(pod)
         host, port = address
@@ -188,6 +181,13 @@ def _from_another_node(
     return inside(cluster, _echo_url(target_pod.service), namespace=namespace, node=other_nodes[-1])
 
 
+class _Direction(NamedTuple):
+    subject: str
+    service: Object
+    client_node: str
+    client_labels: dict[str, str]
+
+
 @contextmanager
 def _cross_node_probes(
     cluster: Cluster,
@@ -201,22 +201,14 @@ def _cross_node_probes(
     directions that cannot be probed."""
     other_nodes = _other_nodes(cluster, node)
     remote_labels = {LABEL: nonce("far")}
-    # Each direction: its subject, the Service to request, and the node and labels of the client pod.
-    routes = list[tuple[str, Object, str, dict[str, str]]]()
+    directions = []
     if other_nodes:
-        routes = [
-            (
-                f"connections of pods elsewhere to node {node}",
-                target_pod.service,
-                other_nodes[-1],
-                remote_labels,
-            ),
-            (
-                f"connections of pods on node {node} to elsewhere",
-                _create_service(cluster, namespace, remote_labels),
-                node,
-                {},
-            ),
+        remote_service = _create_service(cluster, namespace, remote_labels)
+        inbound = f"connections of pods elsewhere to node {node}"
+        outbound = f"connections of pods on node {node} to elsewhere"
+        directions = [
+            _Direction(inbound, target_pod.service, other_nodes[-1], remote_labels),
+            _Direction(outbound, remote_service, node, {}),
         ]
     else:
         reason = "no other node is schedulable, so there is no cross-node traffic"
@@ -225,7 +217,7 @@ def _cross_node_probes(
     with ExitStack() as stack:
         probes = {}
         problem = ""
-        for subject, service, node_name, labels in routes:
+        for subject, service, node_name, labels in directions:
             url = _echo_url(service)
             try:
                 if not problem:  # the second probe targets the pod of the first
@@ -455,11 +447,8 @@ def _disrupt_agents(
 def _container_ids(pod: Object) -> set[str]:
     """Returns the ID of the first container, the one that is killed. It changes with a restart or a new pod."""
     first = pod["spec"]["containers"][0]["name"]
-    return {
-        s["containerID"]
-        for s in pod["status"]["containerStatuses"]
-        if s["name"] == first and "containerID" in s
-    }
+    statuses = [status for status in pod["status"]["containerStatuses"] if status["name"] == first]
+    return {status["containerID"] for status in statuses if "containerID" in status}
 
 
 def _judge_policy(

@@ -8,7 +8,8 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from functools import cached_property
+from functools import cached_property, partial
+from itertools import chain
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.checks.availability.networking import watched_namespaces
@@ -20,12 +21,7 @@ from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.containers import long_running
 from pytest_k8sha.core.kubernetes.endpoints import serving_pods
 from pytest_k8sha.core.kubernetes.flags import command_line, parse_flags
-from pytest_k8sha.core.kubernetes.objects import (
-    annotations_of,
-    labels_of,
-    name_of,
-    namespace_of,
-)
+from pytest_k8sha.core.kubernetes.objects import annotations_of, labels_of, name_of, namespace_of
 from pytest_k8sha.core.kubernetes.owners import owner_of
 from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.rollouts import replica_counts
@@ -85,6 +81,13 @@ class _Program:
             values.update(variable.get("value", "") for variable in container.get("env") or ())
         return values - {""}
 
+    def is_controller_of(self, served: ServedObject) -> bool:
+        labels = served.labels or _release_labels(served.class_object or {})
+        has_labels = covers(labels, labels_of(self.template))
+        # A cluster can have several installations of one chart, each for its own class.
+        is_of_chart = has_labels and served.other_controllers.isdisjoint(self.settings)
+        return is_of_chart or served.controller in self.settings
+
     def resembles(self, name: str) -> bool:
         """Whether its name, namespace or an image has each word of a program's name."""
         images = [item.get("image", "") for item in long_running(self.template["spec"])]
@@ -96,15 +99,14 @@ class RouteControllers:
     """Judges the controllers of one cluster. ``objects`` lists a kind in all namespaces, by API group and name."""
 
     def __init__(self, objects: Callable[[str, str], list[Object]]) -> None:
-        self._objects = objects
-        self._found: dict[tuple[str, str], list[_Program]] = {}
+        self._cluster = _Cluster(objects)
 
     def added_to(
         self, findings: Iterable[Finding], served: Iterable[ServedObject]
     ) -> list[Finding]:
-        """Returns ``findings`` and those about the controllers. An object that nothing serves no longer passes."""
+        """Adds the failures and doubts about controllers. An object that nothing serves no longer passes."""
         try:
-            own = [finding for finding in map(self._judge, served) if finding is not None]
+            own = [f for f in map(self._judge, served) if f.is_failed or f.code == UNCONFIRMED]
         except ApiError as error:
             if error.status != 403:
                 raise
@@ -114,14 +116,14 @@ class RouteControllers:
         return [*(f for f in findings if not (f.is_passed and f.subject in failed)), *own]
 
     def of_ingresses(self, selected: Iterable[Object]) -> Iterator[ServedObject]:
-        classes = {name_of(obj): obj for obj in self._objects("networking.k8s.io", "IngressClass")}
+        classes = {name_of(obj): obj for obj in self._cluster.ingress_classes}
         controllers = ingress_classes.Controllers(classes).names
         for ingress in selected:
             class_object = ingress_classes.class_of(ingress, classes)
             controller = ingress_classes.controller_of(ingress, classes)
             named = ingress["spec"].get("ingressClassName", "")
             # Some controllers serve the class that a flag names, without an IngressClass.
-            is_missing = named and not class_object and not self._is_in_settings(named)
+            is_missing = named and not class_object and not self._cluster.has_setting(named)
             yield ServedObject(
                 obj=ingress,
                 routes=[ingress],
@@ -132,155 +134,148 @@ class RouteControllers:
                 sign_of_absence=f"its IngressClass {named} does not exist" if is_missing else "",
             )
 
-    def _judge(self, served: ServedObject) -> Finding | None:
+    def _judge(self, served: ServedObject) -> Finding:
+        """Looks for the controller: by the annotation, behind the object's address, and then by its class."""
         declared = _declared_service(served)
-        if declared == _EXTERNAL:
-            return None
-
         if declared:
-            service = self._services.get(declared)
-            if service is None:
-                return _unserved(served, f"the Service of its controller, {declared}, is missing")
-            return self._judge_service(served, service)
+            return self._judge_declared(served, declared)
+
+        services = self._cluster.services_in_front(served.obj)
+        if services and served.obj["kind"] == "Ingress":
+            return self._judge_service(served, services[0])
 
         # The proxy of a Gateway can be separate from its controller. Without that, it never learns of new pods.
-        for service in self._services_in_front(served.obj):
-            finding = self._judge_service(served, service)
-            if finding is not None or served.obj["kind"] == "Ingress":
-                return finding
+        for service in services:
+            proxy = self._judge_service(served, service)
+            if not proxy.is_passed:
+                return proxy
 
-        programs = self._controller_programs(served)
-        if programs:
-            return self._judge_programs(served, programs)
-        return self._judge_absence(served)
+        programs = self._cluster.controller_programs(served)
+        return self._judge_programs(served, programs) if programs else self._judge_absence(served)
 
-    def _judge_service(self, served: ServedObject, service: Object) -> Finding | None:
-        selector = service["spec"].get("selector")
-        if not selector:
-            return None
+    def _judge_declared(self, served: ServedObject, declared: str) -> Finding:
+        if declared == _EXTERNAL:
+            return Finding.not_applicable(served.obj, "its controller runs outside the cluster")
 
-        neighbours = self._programs.get(namespace_of(service), ())
-        programs = [p for p in neighbours if covers(selector, labels_of(p.template))]
+        service = self._cluster.services.get(declared)
+        if service is None:
+            return _unserved(served, f"the Service of its controller, {declared}, is missing")
+        if not service["spec"].get("selector"):
+            return Finding.not_applicable(served.obj, f"{declared} may lead out of the cluster")
+        return self._judge_service(served, service)
+
+    def _judge_service(self, served: ServedObject, service: Object) -> Finding:
+        programs = self._cluster.programs_behind(service)
         if programs:
             return self._judge_programs(served, programs)
 
         # A label that a controller gives its leader is not in the template.
-        if serving_pods(service, self._pods.get(namespace_of(service), ())):
-            return None
+        if self._cluster.has_serving_pod(service):
+            return Finding.passed(served.obj, "a pod of its controller serves")
         return _unserved(served, f"{ObjectRef.of(service)} of its controller selects no workload")
 
-    def _judge_programs(self, served: ServedObject, programs: Sequence[_Program]) -> Finding | None:
-        watching = [program for program in programs if self._watches(program, served)]
+    def _judge_programs(self, served: ServedObject, programs: Sequence[_Program]) -> Finding:
+        """One of the programs must watch the object's namespace, and have replicas."""
+        watches = partial(self._cluster.watches, obj=served.obj)
+        watching = list(filter(watches, programs))
         if not watching:
             # Several installations can share a class, each for its own namespaces.
-            watching = [p for p in self._controller_programs(served) if self._watches(p, served)]
+            watching = list(filter(watches, self._cluster.controller_programs(served)))
         if not watching:
-            return self._judge_unwatched(served, programs)
+            is_certain = all(watches(program) is False for program in programs)
+            return _unwatched(served, programs[0], is_certain=is_certain)
+
         if any(program.should_run for program in watching):
-            return None
+            return Finding.passed(served.obj, "its controller has replicas")
+        return _scaled_to_zero(served, watching[0], in_use=self._cluster.has_backend(served))
 
-        controller = ObjectRef.of(watching[0].obj)
-        reason = f"its controller, {controller}, is scaled to zero"
-        # A standby may keep both the controller and the application at zero.
-        if not self._has_running_backend(served):
-            return _unconfirmed(served, f"{reason}, as is its application", controller)
-
-        return Finding.failed(
-            served.obj,
-            f"its application runs, but {reason}",
-            code=CODE,
-            remedy=f"give {controller} pods again, or change to a class whose controller runs",
-            related=[controller],
-        )
-
-    def _judge_unwatched(self, served: ServedObject, programs: Sequence[_Program]) -> Finding:
-        controller = ObjectRef.of(programs[0].obj)
-        namespace = namespace_of(served.obj)
-        if any(self._watches(program, served) is None for program in programs):
-            reason = f"its controller, {controller}, may not watch the namespace {namespace}"
+    def _judge_absence(self, served: ServedObject) -> Finding:
+        """Judges an object whose controller was not found."""
+        cluster = self._cluster
+        if cluster.is_guest:
+            reason = f"the host cluster may run its controller; remedy: {_NAME_IT}"
             return _unconfirmed(served, reason)
+        if served.sign_of_absence and cluster.has_backend(served):
+            return _unserved(served, served.sign_of_absence)
 
-        return Finding.failed(
-            served.obj,
-            f"its controller, {controller}, does not watch the namespace {namespace}",
-            code=CODE,
-            remedy=f"add {namespace} to the namespaces that {controller} watches, or change the class",
-            related=[controller],
-        )
+        # A chart lets its users change the labels, and a proxy can get its settings from outside the cluster.
+        name = next(iter(served.labels.values()), "")
+        may_be_renamed = name and any(program.resembles(name) for program in cluster.programs)
+        if name and not may_be_renamed and not cluster.services_in_front(served.obj):
+            return _unserved(served, f"no workload runs its controller, {served.controller}")
+        return _unconfirmed(served, f"its controller was not found; remedy: {_NAME_IT}")
 
-    def _watches(self, program: _Program, served: ServedObject) -> bool | None:
+
+class _Cluster:
+    """Looks up the programs and Services of a cluster. It lists a kind only when it is needed."""
+
+    def __init__(self, objects: Callable[[str, str], list[Object]]) -> None:
+        self._objects = objects
+        self._programs_by_class: dict[tuple[str, str], list[_Program]] = {}
+
+    def controller_programs(self, served: ServedObject) -> list[_Program]:
+        """Returns those that name the controller in their settings, or that have its labels."""
+        key = str(served.class_object and ObjectRef.of(served.class_object)), served.controller
+        if key not in self._programs_by_class:
+            self._programs_by_class[key] = [p for p in self.programs if p.is_controller_of(served)]
+        return self._programs_by_class[key]
+
+    def programs_behind(self, service: Object) -> list[_Program]:
+        neighbours = self._programs_by_namespace.get(namespace_of(service), ())
+        return [p for p in neighbours if covers(service["spec"]["selector"], labels_of(p.template))]
+
+    def watches(self, program: _Program, obj: Object) -> bool | None:
         """Whether a program sees an object; None if that is not known."""
-        own_namespace = namespace_of(program.obj)
         answers = {
-            watched_namespaces.watches(container, own_namespace, served.obj, self._labels_of)
+            watched_namespaces.watches(container, namespace_of(program.obj), obj, self._labels_of)
             for container in long_running(program.template["spec"])
         }
         if False in answers:
             return False
         return None if None in answers else True
 
+    def has_setting(self, value: str) -> bool:
+        return any(value in program.settings for program in self.programs)
+
+    def services_in_front(self, obj: Object) -> list[Object]:
+        services = self._entry_points.in_front_of(obj)
+        return [service for service in services if service["spec"].get("selector")]
+
+    def has_serving_pod(self, service: Object) -> bool:
+        return bool(serving_pods(service, self._pods.get(namespace_of(service), ())))
+
+    def has_backend(self, served: ServedObject) -> bool:
+        """Whether one of the routes leads to a pod that serves."""
+        for route in served.routes:
+            for _, backend in route_references(route):
+                namespace = backend.get("namespace") or namespace_of(route)
+                service = self.services.get(f"{namespace}/{backend.get('name')}")
+                if service and self.has_serving_pod(service):
+                    return True
+        return False
+
+    @property
+    def programs(self) -> Iterator[_Program]:
+        return chain.from_iterable(self._programs_by_namespace.values())
+
+    @property
+    def ingress_classes(self) -> list[Object]:
+        return self._objects("networking.k8s.io", "IngressClass")
+
+    @cached_property
+    def is_guest(self) -> bool:
+        return any(_GUEST_NODE in labels_of(node) for node in self._objects("", "Node"))
+
+    @cached_property
+    def services(self) -> dict[str, Object]:
+        return {f"{namespace_of(s)}/{name_of(s)}": s for s in self._objects("", "Service")}
+
     def _labels_of(self, namespace: str) -> Mapping[str, str]:
         namespaces = self._objects("", "Namespace")
         return next((labels_of(obj) for obj in namespaces if name_of(obj) == namespace), {})
 
-    def _judge_absence(self, served: ServedObject) -> Finding:
-        """Judges an object whose controller was not found."""
-        if self._is_guest:
-            return _unconfirmed(
-                served, f"the host cluster may run its controller; remedy: {_NAME_IT}"
-            )
-        if served.sign_of_absence and self._has_running_backend(served):
-            return _unserved(served, served.sign_of_absence)
-
-        # A chart lets its users change the labels, and a proxy can get its settings from outside the cluster.
-        name = next(iter(served.labels.values()), "")
-        may_be_renamed = name and any(p.resembles(name) for p in self._all_programs())
-        if name and not may_be_renamed and not self._services_in_front(served.obj):
-            return _unserved(served, f"no workload runs its controller, {served.controller}")
-        return _unconfirmed(served, f"its controller was not found; remedy: {_NAME_IT}")
-
-    def _controller_programs(self, served: ServedObject) -> list[_Program]:
-        """Returns those that name the controller in their settings, or that have its labels."""
-        key = str(served.class_object and ObjectRef.of(served.class_object)), served.controller
-        if key in self._found:
-            return self._found[key]
-
-        labels = served.labels or _release_labels(served.class_object or {})
-        found = self._found[key] = []
-        for program in self._all_programs():
-            # A cluster can have several installations of one chart, each for its own class.
-            has_labels = covers(labels, labels_of(program.template))
-            is_of_chart = has_labels and served.other_controllers.isdisjoint(program.settings)
-            if is_of_chart or served.controller in program.settings:
-                found.append(program)
-        return found
-
-    def _is_in_settings(self, value: str) -> bool:
-        return any(value in program.settings for program in self._all_programs())
-
-    def _services_in_front(self, obj: Object) -> list[Object]:
-        services = self._entry_points.in_front_of(obj)
-        return [service for service in services if service["spec"].get("selector")]
-
-    def _has_running_backend(self, served: ServedObject) -> bool:
-        for route in served.routes:
-            for _, backend in route_references(route):
-                namespace = backend.get("namespace") or namespace_of(route)
-                service = self._services.get(f"{namespace}/{backend.get('name')}")
-                if service and serving_pods(service, self._pods.get(namespace, ())):
-                    return True
-        return False
-
-    def _all_programs(self) -> Iterator[_Program]:
-        for programs in self._programs.values():
-            yield from programs
-
     @cached_property
-    def _is_guest(self) -> bool:
-        return any(_GUEST_NODE in labels_of(node) for node in self._objects("", "Node"))
-
-    @cached_property
-    def _programs(self) -> dict[str, list[_Program]]:
+    def _programs_by_namespace(self) -> dict[str, list[_Program]]:
         programs = []
         for kind in KINDS:
             for obj in self._objects("apps", kind):
@@ -299,13 +294,8 @@ class RouteControllers:
         return grouped((namespace_of(pod), pod) for pod in self._objects("", "Pod"))
 
     @cached_property
-    def _services(self) -> dict[str, Object]:
-        return {f"{namespace_of(s)}/{name_of(s)}": s for s in self._objects("", "Service")}
-
-    @cached_property
     def _entry_points(self) -> Controllers:
-        classes = self._objects("networking.k8s.io", "IngressClass")
-        return Controllers([*self._services.values(), *classes])
+        return Controllers([*self.services.values(), *self.ingress_classes])
 
 
 def _declared_service(served: ServedObject) -> str:
@@ -321,6 +311,29 @@ def _release_labels(class_object: Object) -> dict[str, str]:
 
 def _words(text: str) -> set[str]:
     return set(re.findall(r"[a-z0-9]+", text))
+
+
+def _unwatched(served: ServedObject, program: _Program, *, is_certain: bool) -> Finding:
+    controller = ObjectRef.of(program.obj)
+    namespace = namespace_of(served.obj)
+    if not is_certain:
+        reason = f"its controller, {controller}, may not watch the namespace {namespace}"
+        return _unconfirmed(served, reason)
+
+    reason = f"its controller, {controller}, does not watch the namespace {namespace}"
+    remedy = f"add {namespace} to the namespaces that {controller} watches, or change the class"
+    return Finding.failed(served.obj, reason, code=CODE, remedy=remedy, related=[controller])
+
+
+def _scaled_to_zero(served: ServedObject, program: _Program, *, in_use: bool) -> Finding:
+    controller = ObjectRef.of(program.obj)
+    reason = f"its controller, {controller}, is scaled to zero"
+    if not in_use:  # a standby may keep both the controller and the application at zero
+        return _unconfirmed(served, f"{reason}, as is its application", controller)
+
+    reason = f"its application runs, but {reason}"
+    remedy = f"give {controller} pods again, or change to a class whose controller runs"
+    return Finding.failed(served.obj, reason, code=CODE, remedy=remedy, related=[controller])
 
 
 def _unserved(served: ServedObject, reason: str) -> Finding:

@@ -57,6 +57,14 @@ class _Split(NamedTuple):
     new: Sequence[Object]
 
 
+class _Difference(NamedTuple):
+    code: str
+    text: str
+    node_has: Callable[[Object], bool]
+    """Whether a node is still as the oldest one."""
+    pod_needs: Callable[[Object], bool]
+
+
 class Differences:
     """Compares the nodes of an inventory as they were at the time ``now``."""
 
@@ -104,31 +112,30 @@ class Differences:
                 observation = f"{_names(split.new)} {text}, unlike the older ones: {listed(users, 2)} cannot run there"
                 yield _failed(pool, code, observation, f"so that they no longer {text}")
 
-    def _candidates(
-        self, oldest: Object, newest: Object
-    ) -> Iterator[tuple[str, str, Callable[[Object], bool], Callable[[Object], bool]]]:
-        """Yields each difference: its code and text, whether a node is as before, and whether a pod needs that."""
+    def _candidates(self, oldest: Object, newest: Object) -> Iterator[_Difference]:
         for key, value in sorted(labels_of(oldest).items() - labels_of(newest).items()):
             # No template can set the name of another pool. AVL-STA-006 reports the pods that select it.
             if key not in generations.POOL_LABELS and not _VARYING_LABEL.search(key):
                 has = partial(_has_label, key, value)
                 needs = partial(_needs_label, key, value, newest)
-                yield f"missing-label:{key}", f"lack the label {key}={value}", has, needs
+                yield _Difference(
+                    f"missing-label:{key}", f"lack the label {key}={value}", has, needs
+                )
 
         for key in sorted(generations.lasting_taints(newest) - generations.lasting_taints(oldest)):
             has = partial(_lacks_taint, key)
             needs = partial(_minds_taint, key, newest)
-            yield f"new-taint:{key}", f"have the taint {key}", has, needs
+            yield _Difference(f"new-taint:{key}", f"have the taint {key}", has, needs)
 
         for name in sorted(_devices(oldest) - _devices(newest)):
             has = partial(_has_device, name)
             needs = partial(_needs_device, name)
-            yield f"missing-resource:{name}", f"lack the resource {name}", has, needs
+            yield _Difference(f"missing-resource:{name}", f"lack the resource {name}", has, needs)
 
         for name in sorted(self._drivers(oldest) - self._drivers(newest)):
             has = partial(self._has_driver, name)
             needs = partial(self._needs_driver, name)
-            yield f"missing-driver:{name}", f"lack the CSI driver {name}", has, needs
+            yield _Difference(f"missing-driver:{name}", f"lack the CSI driver {name}", has, needs)
 
     def _other_architecture(self, pool: Pool, nodes: list[Object]) -> Iterator[Finding]:
         """The platforms of an image are unknown, so this fails only for pods that do not start on the new nodes."""

@@ -118,12 +118,19 @@ def check_data_persistence(
 
     candidates = []
     for target in choose_targets(current_inventory):
-        for location in places(target.workload):
-            candidates.append((target, location))
+        candidates += [(target, location) for location in places(target.workload)]
     report_untouched(judge, with_data, [target for target, _ in candidates])
-    if not candidates:
-        return
+    if candidates:
+        _replace_pods(cluster, judge, candidates, threshold)
 
+
+def _replace_pods(
+    cluster: Cluster,
+    judge: Judge,
+    candidates: list[tuple[PodTarget, DataFolder]],
+    threshold: TrialThreshold,
+) -> None:
+    """Writes a marker into each folder, deletes its pod, and looks for the marker in the replacement."""
     marker = nonce("k8sha-mark")
     with ExitStack() as stack, StateRecorder(cluster) as recorder:
         marked = []
@@ -190,11 +197,8 @@ def _write_marker(
         try:
             remove_marker(cluster, undo_entry)
         except (Inconclusive, RequestError) as error:
-            judge.inconclusive(
-                subject,
-                f"the marker file .{marker} was not removed: {error}",
-                about=target.workload,
-            )
+            reason = f"the marker file .{marker} was not removed: {error}"
+            judge.inconclusive(subject, reason, about=target.workload)
         else:
             undo.end(cluster, entry_id)
 

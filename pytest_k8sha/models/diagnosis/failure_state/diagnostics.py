@@ -7,8 +7,8 @@ redacted wherever else they appear, such as in a log.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
-from concurrent.futures import ThreadPoolExecutor, wait
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from concurrent.futures import Future, ThreadPoolExecutor, wait
 from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
@@ -64,9 +64,10 @@ class Diagnosis:
     @property
     def brief(self) -> str:
         """The first anomalous lines, or the number of lines in each section if nothing is anomalous."""
-        lines = self.notable[:BRIEF] or [
-            f"{name}: {len(lines)}" for name, lines in self.data.items()
-        ]
+        if not self.notable:
+            return "\n".join(f"{name}: {len(lines)}" for name, lines in self.data.items())
+
+        lines = self.notable[:BRIEF]
         if len(self.notable) > BRIEF:
             lines.append(f"and {len(self.notable) - BRIEF} more")
         return "\n".join(lines)
@@ -137,15 +138,15 @@ def collect(
     masks, finished = cluster.snapshot.derived(
         (Diagnosis, *names[:NAMESPACES]), lambda: (Masks(), list[Reader]())
     )
-    finding_list = list(findings)
-    persona_list = list(personas)
+    findings = list(findings)
+    personas = list(personas)
 
     def new_job(read: Callable[[Reader], None]) -> _Job:
         return _Job(Reader(cluster, deadline, masks), read)
 
     jobs = []
-    if finding_list:
-        jobs.append(new_job(lambda reader: grants.tell(reader, finding_list, persona_list)))
+    if findings:
+        jobs.append(new_job(lambda reader: grants.tell(reader, findings, personas)))
 
     if finished:
         state_jobs = [_Job(reader, lambda _: None) for reader in finished]
@@ -169,16 +170,9 @@ def collect(
     diagnosis = Diagnosis(forwarded=forwarded)
     missing: list[str] = []
     for job, future in zip(jobs, futures, strict=True):
-        reader = job.reader
-        for section, line, notable in list(reader.lines):  # a late job may still add lines
+        for section, line, notable in list(job.reader.lines):  # a late job may still add lines
             diagnosis.add(section, masks.text(line), notable=notable)
-
-        missing += reader.missing
-        if future in late:
-            part = reader.at or "a part that was not started"
-            missing.append(f"{part} and the remaining parts: timed out")
-        elif future.exception() is not None:
-            missing.append(f"{reader.at}: {future.exception()}")
+        missing += _missing_parts(job.reader, future, is_late=future in late)
 
     if len(names) > NAMESPACES:
         missing.append(f"{len(names) - NAMESPACES} more namespaces")
@@ -186,6 +180,14 @@ def collect(
     for line in missing:
         diagnosis.data.setdefault("left out", []).append(masks.text(line)[:LINE])
     return diagnosis
+
+
+def _missing_parts(reader: Reader, future: Future[None], *, is_late: bool) -> Iterator[str]:
+    yield from reader.missing
+    if is_late:
+        yield f"{reader.at or 'a part that was not started'} and the remaining parts: timed out"
+    elif future.exception() is not None:
+        yield f"{reader.at}: {future.exception()}"
 
 
 class _Job(NamedTuple):

@@ -285,13 +285,7 @@ def _judge_rolling_update(
     if setting is None:
         setting = DEFAULT_LIMIT
 
-    # The budget's other workloads are assumed to have all their replicas.
-    budgets = [
-        b
-        for b in inventory.readable_budgets_of(workload)
-        if selected_replicas(inventory, b, workload) == replicas
-    ]
-    stay = max([1, *(replicas - allowed(subject(budget)) for budget in budgets)])
+    stay = _must_stay(inventory, workload, allowed)
     on_full_nodes = "maxUnavailable: 1, or " if replicas > stay else ""
     result = Finding.that(
         unavailable == 0 or replicas - unavailable >= stay,
@@ -308,16 +302,7 @@ def _judge_rolling_update(
 
     obstacle = surge.obstacle(topology, workload)
     if obstacle is None:
-        if result.is_passed and not surge.can_list_quotas(inventory):
-            reason = "an update needs an extra pod, and listing ResourceQuotas is forbidden"
-            return Finding.inconclusive(workload, reason)
-        if result.is_passed or replicas > 1:
-            return result
-
-        # A surge pod would be a second replica.
-        if shared_claims.stops_first(workload) or shared_claims.decision(workload):
-            return replace(result, remedy=shared_claims.qualified(workload, result.remedy))
-        return result
+        return _without_obstacle(inventory, workload, result)
 
     # A surge pod may be unable to start, so maxUnavailable: 0 would be bad advice.
     if obstacle.claim:
@@ -347,6 +332,30 @@ def _judge_rolling_update(
     rule = "an update can finish: an old pod may stop first, or an additional pod can start"
     code = f"{_NO_SURGE}:{obstacle.code}"
     return Finding.failed(workload, observation, rule=rule, remedy=remedy, field=path, code=code)
+
+
+def _must_stay(inventory: Inventory, workload: Workload, allowed: Callable[[str], int]) -> int:
+    """Returns how many replicas the budgets require, and at least one. Other workloads count as complete."""
+    replicas = inventory.wanted(workload)
+    stay = 1
+    for budget in inventory.readable_budgets_of(workload):
+        if selected_replicas(inventory, budget, workload) == replicas:
+            stay = max(stay, replicas - allowed(subject(budget)))
+    return stay
+
+
+def _without_obstacle(inventory: Inventory, workload: Workload, result: Finding) -> Finding:
+    """Completes the result of a workload whose surge pod nothing is known to block."""
+    if result.is_passed and not surge.can_list_quotas(inventory):
+        reason = "an update needs an extra pod, and listing ResourceQuotas is forbidden"
+        return Finding.inconclusive(workload, reason)
+    if result.is_passed or inventory.wanted(workload) > 1:
+        return result
+
+    # A surge pod would be a second replica.
+    if shared_claims.stops_first(workload) or shared_claims.decision(workload):
+        return replace(result, remedy=shared_claims.qualified(workload, result.remedy))
+    return result
 
 
 def _judge_stateful_set(workload: Workload) -> Finding:
