@@ -36,19 +36,13 @@ QUIET_GROUPS = ("external-secrets.io", "bitnami.com", "k8sha.dev")
 QUIET_KINDS = frozenset(["GrafanaDashboard"])
 """Custom resources that create no pods or Services, in addition to the `PASSIVE_RESOURCES` of the systems."""
 
-CLUSTER_SCOPED = frozenset(
-    {"Namespace", "CustomResourceDefinition", "APIService", "ClusterConfiguration"}
-)
-CLUSTER_SCOPED |= {
-    "ClusterRole",
-    "ClusterRoleBinding",
-    "PriorityClass",
-    "IngressClass",
-    "RuntimeClass",
-}
-CLUSTER_SCOPED |= {"PersistentVolume", "StorageClass", "CSIDriver"}
-CLUSTER_SCOPED |= {"ValidatingWebhookConfiguration", "MutatingWebhookConfiguration"}
-CLUSTER_SCOPED |= {"ValidatingAdmissionPolicy", "ValidatingAdmissionPolicyBinding"}
+CLUSTER_SCOPED = frozenset({
+    "Namespace", "CustomResourceDefinition", "APIService", "ClusterConfiguration",
+    "ClusterRole", "ClusterRoleBinding", "PriorityClass", "IngressClass", "RuntimeClass",
+    "PersistentVolume", "StorageClass", "CSIDriver",
+    "ValidatingWebhookConfiguration", "MutatingWebhookConfiguration",
+    "ValidatingAdmissionPolicy", "ValidatingAdmissionPolicyBinding",
+})  # fmt: skip
 
 
 @dataclass
@@ -84,13 +78,10 @@ class ManifestSet:
             obj["metadata"].setdefault("name", manifest.name)
             custom = manifest.is_of_add_on
             group_kind = (manifest.group, manifest.kind)
+            workload_kind = by_group_and_kind().get(group_kind) if custom else None
             if manifest.kind in KINDS and not custom:
                 inventory.workloads.append(Workload(obj))
-            elif (
-                custom
-                and (workload_kind := by_group_and_kind().get(group_kind))
-                and _is_valid(manifest)
-            ):
+            elif workload_kind and _is_valid(manifest):
                 custom_workloads.setdefault(workload_kind, []).append(obj)
             elif manifest.kind != "Job" and has_template(obj) and _is_valid(manifest):
                 inventory.workloads.append(Workload(obj))
@@ -98,7 +89,7 @@ class ManifestSet:
                 lists[manifest.kind].append(obj)
             elif manifest.kind == "Pod":
                 pods.append(obj)
-            elif (manifest.group, manifest.kind) == (keda.GROUP, keda.KIND):
+            elif group_kind == (keda.GROUP, keda.KIND):
                 inventory.autoscalers += keda.autoscalers(obj)
             elif template := _template(obj):
                 pods.append(_pod(obj, template))
@@ -106,18 +97,17 @@ class ManifestSet:
                 self.foreign.add(manifest.namespace)
 
         for entry, objects in custom_workloads.items():
-            inventory.workloads = entry.add_workloads(inventory.workloads, objects)
-            resolved = {id(workload.obj) for workload in inventory.workloads}
-            # A custom workload that could not be resolved still creates pods, which no template shows.
-            self.foreign |= {
-                obj["metadata"]["namespace"] for obj in objects if id(obj) not in resolved
-            }
+            self._add_custom_workloads(entry, objects)
 
-        by_kind = grouped(
-            ((manifest.group, manifest.kind), manifest.data) for manifest in self.manifests
-        )
+        by_kind = grouped(((each.group, each.kind), each.data) for each in self.manifests)
         inventory.objects = lambda group, kind: by_kind.get((group, kind), [])
         inventory.pods = pods  # this assignment makes the inventory rebuild its indexes
+
+    def _add_custom_workloads(self, kind: WorkloadKind, objects: list[Object]) -> None:
+        self.inventory.workloads = kind.add_workloads(self.inventory.workloads, objects)
+        resolved = {id(workload.obj) for workload in self.inventory.workloads}
+        # A custom workload that could not be resolved still creates pods, which no template shows.
+        self.foreign |= {obj["metadata"]["namespace"] for obj in objects if id(obj) not in resolved}
 
     @cached_property
     def other_pods(self) -> Inventory:
@@ -136,9 +126,8 @@ class ManifestSet:
     @cached_property
     def dependencies(self) -> DependencyMap:
         """The calls that the settings of the workloads declare."""
-        from pytest_k8sha.clusters.dependencies.declared import (
-            map_of,
-        )  # only for input with Services
+        # Only input with Services needs it.
+        from pytest_k8sha.clusters.dependencies.declared import map_of
 
         manifests = self.of_kind(*KINDS, "Job", "CronJob", "Pod", "Service", "ConfigMap")
         objects = []
@@ -199,11 +188,8 @@ class ManifestSet:
 
     def shows_services(self, namespace: str) -> bool:
         """Whether the manifests seem to have all Services of a namespace."""
-        return (
-            bool(self.inventory.indexes.services[namespace])
-            and self.complete
-            and namespace not in self.foreign
-        )
+        some = self.inventory.indexes.services[namespace]
+        return bool(some) and self.complete and namespace not in self.foreign
 
 
 def usual_namespace(manifests: Iterable[Manifest]) -> str:

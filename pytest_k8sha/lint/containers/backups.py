@@ -32,32 +32,10 @@ HIDDEN_FAILURE = Rule(
 
 _HARMLESS = frozenset({"echo", "printf", "true", ":", "date", "sleep", "find"})
 """Programs that succeed whether or not the dump did."""
-_LOCAL = _HARMLESS | {
-    "",
-    "set",
-    "export",
-    "exit",
-    "[",
-    "[[",
-    "test",
-    "for",
-    "mkdir",
-    "rm",
-    "ls",
-    "du",
-    "df",
-    "stat",
-    "wc",
-    "cut",
-    "gzip",
-    "bzip2",
-    "xz",
-    "zstd",
-    "basename",
-    "chmod",
-    "sha256sum",
-    "md5sum",
-}
+_SHELL_WORDS = {"", "set", "export", "exit", "[", "[[", "test", "for"}
+_FILE_TOOLS = {"mkdir", "rm", "ls", "du", "df", "stat", "wc", "cut", "basename", "chmod"}
+_COMPRESSORS = {"gzip", "bzip2", "xz", "zstd"}
+_LOCAL = _HARMLESS | _SHELL_WORDS | _FILE_TOOLS | _COMPRESSORS | {"sha256sum", "md5sum"}
 """Programs that cannot copy a dump out of the container."""
 _VERIFIES = re.compile(r"(?i)\bgrep\b.*dump|restore\b|\bwc -c|\bstat -|PIPESTATUS")
 """Any sign that a script inspects its dump."""
@@ -143,9 +121,8 @@ def may_be_on(script: Script, command: Command, letter: str, name: str) -> bool:
         return True
     settings = [other.argv[1:] for other in script.runs("set") if other.shell is command.shell]
     settings.append(command.shell.argv[1:] if command.shell else list(script.options))
-    return name in script.constants.get("SHELLOPTS", "") or any(
-        option_state(s, letter, name) for s in settings
-    )
+    is_inherited = name in script.constants.get("SHELLOPTS", "")
+    return is_inherited or any(option_state(setting, letter, name) for setting in settings)
 
 
 def _ignored_failure(script: Script, command: Command, program: str) -> Finding | None:
@@ -161,13 +138,10 @@ def _ignored_failure(script: Script, command: Command, program: str) -> Finding 
         last = last.next
 
     rest = script.commands[script.commands.index(last) + 1 :]
-    if any(_may_fail_script(later) for later in rest):
+    following = [later for later in rest if _encloses(later, command)]
+    is_group_tested = any(later.is_end_of_block and later.operator != ";" for later in following)
+    if is_group_tested or any(map(_may_fail_script, rest)):
         return None
-
-    # The commands that are in the same block, or in one around it.
-    following = [later for later in rest if later.blocks == command.blocks[: len(later.blocks)]]
-    if any(later.is_end_of_block and later.operator != ";" for later in following):
-        return None  # the result of an enclosing group is used
 
     statements = [later for later in following if later.program]
     fallback = last.next if last.operator == "||" else None
@@ -192,6 +166,11 @@ def _ignored_failure(script: Script, command: Command, program: str) -> Finding 
     message = f"if {program} fails, the script continues and {result}: {cause}"
     severity: Severity = "error" if is_certain and last.operator == ";" else "warning"
     return HIDDEN_FAILURE.failed("failure-ignored", script.at(command), message, remedy, severity)
+
+
+def _encloses(outer: Command, inner: Command) -> bool:
+    """Whether ``outer`` is in the same block as ``inner``, or in one around it."""
+    return outer.blocks == inner.blocks[: len(outer.blocks)]
 
 
 def _may_fail_script(command: Command) -> bool:

@@ -57,10 +57,9 @@ def _probes_of(container: Container, port: object) -> set[str]:
 
 
 def _wrong_number(container: Container, probe: str, port: int, at: FieldPath) -> Iterator[Finding]:
-    code = f"probe-port:{port}"
+    """Reports a port that is bound only to the loopback address, or that no setting names."""
     settings = list(ports.listen_settings(container.spec))
-    declared = declared_numbers(other.spec for other in container.pod.containers)
-    is_alone = sum(not other.is_init for other in container.pod.containers) == 1
+    is_alone = _is_alone(container)
 
     # A proxy in another container may listen on the same port of the pod's address.
     for_port = [setting for setting in settings if setting.port == port]
@@ -70,9 +69,15 @@ def _wrong_number(container: Container, probe: str, port: int, at: FieldPath) ->
             "address of the pod"
         )
         remedy = "listen on 0.0.0.0 if other pods may connect; otherwise use an exec probe"
-        yield PROBE_PORT.failed(code, at, message, remedy)
-        return
+        yield PROBE_PORT.failed(f"probe-port:{port}", at, message, remedy)
+    else:
+        yield from _unnamed_port(container, probe, port, at)
 
+
+def _unnamed_port(container: Container, probe: str, port: int, at: FieldPath) -> Iterator[Finding]:
+    settings = list(ports.listen_settings(container.spec))
+    declared = declared_numbers(other.spec for other in container.pod.containers)
+    is_alone = _is_alone(container)
     if (port in declared and not settings) or ports.mentions(container.pod.text, port):
         return
 
@@ -104,14 +109,17 @@ def _wrong_number(container: Container, probe: str, port: int, at: FieldPath) ->
     message = f"its {probe} connects to port {port}, which no setting names; {evidence}"
     meant = setting.port if setting else min(own)
     remedy = f"probe port {meant}; if the program listens on both ports, declare both"
+    code = f"probe-port:{port}"
     yield PROBE_PORT.failed(code, at, message, remedy, None if is_certain else "warning")
+
+
+def _is_alone(container: Container) -> bool:
+    return sum(not other.is_init for other in container.pod.containers) == 1
 
 
 def _metrics_ports(container: Container) -> set[int]:
     entries = container.spec.get("ports") or ()
-    return {
-        entry.get("containerPort") for entry in entries if _METRICS.search(str(entry.get("name")))
-    }
+    return {each.get("containerPort") for each in entries if _METRICS.search(str(each.get("name")))}
 
 
 def _has_unread_settings(container: Container) -> bool:

@@ -63,51 +63,58 @@ def read_bundle(data: dict[str, Any], group: str = "") -> Bundle:
             labels: {"*": text}     # a map
             backup: $Backup         # the shape Backup
     """
-    sources: dict[str, Any] = {**data.get("shapes", {}), **data["kinds"]}
-    shapes: dict[str, Shape] = {}
+    notation = _Notation({**data.get("shapes", {}), **data["kinds"]})
+    kinds = {kind: notation.named(kind) for kind in data["kinds"]}
+    return Bundle(kinds, frozenset(data.get("unchecked", ())), group)
 
-    def by_name(name: str) -> Shape:
-        if name not in shapes:
+
+@dataclass
+class _Notation:
+    """Builds shapes from the compact notation. ``sources`` has that of each shape with a name."""
+
+    sources: dict[str, Any]
+    _shapes: dict[str, Shape] = field(default_factory=dict)
+
+    def named(self, name: str) -> Shape:
+        if name not in self._shapes:
             # It is registered first, because schemas can be recursive.
-            shape = shapes[name] = Shape("object")
-            built = build(sources[name])
+            shape = self._shapes[name] = Shape("object")
+            built = self._build(self.sources[name])
             shape.fields = built.fields
             shape.required = built.required
-        return shapes[name]
+        return self._shapes[name]
 
-    def build(source: Any) -> Shape:
+    def _build(self, source: Any) -> Shape:
         if source is None:
             return Shape("any")
         if source == "mapping":
             return Shape("object", open=True)
         if isinstance(source, list):
-            return Shape("list", items=build(source[0]))
+            return Shape("list", items=self._build(source[0]))
         if isinstance(source, dict):
             if "*" in source:
-                return Shape("map", items=build(source["*"]))
-            return build_object(source)
+                return Shape("map", items=self._build(source["*"]))
+            return self._build_object(source)
         if source.startswith("$"):
-            return by_name(source[1:])
+            return self.named(source.removeprefix("$"))
         if source.startswith("one of "):
-            return Shape("text", allowed=tuple(source.split()[2:]))
+            return Shape("text", allowed=tuple(source.removeprefix("one of ").split()))
 
         kind, _, bounds = source.partition(" ")
         low, _, high = bounds.partition("..")
         return Shape(kind, low=int(low) if low else None, high=int(high) if high else None)
 
-    def build_object(source: dict[str, Any]) -> Shape:
+    def _build_object(self, source: dict[str, Any]) -> Shape:
         fields: dict[str, Shape] = {}
         required = {name.rstrip("!") for name in source if name.endswith("!")}
-        for inherited in map(by_name, source.get("+", [])):
+        for inherited in map(self.named, source.get("+", [])):
             fields |= inherited.fields
             required |= inherited.required
 
-        fields |= {name.rstrip("!"): build(below) for name, below in source.items() if name != "+"}
+        for name, below in source.items():
+            if name != "+":
+                fields[name.rstrip("!")] = self._build(below)
         return Shape("object", fields, frozenset(required))
-
-    return Bundle(
-        {kind: by_name(kind) for kind in data["kinds"]}, frozenset(data.get("unchecked", ())), group
-    )
 
 
 def from_openapi(schema: dict[str, Any]) -> Shape:

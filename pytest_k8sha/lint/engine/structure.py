@@ -124,13 +124,9 @@ def shown(node: Node) -> str:
 
 def describe_type(node: Node) -> str:
     """Like `describe_value`, without the value, which may be a secret."""
-    for types, name in (
-        (dict, "a mapping"),
-        (list, "a list"),
-        (str, "a string"),
-        (bool, "true/false"),
-    ):
-        if isinstance(node.value, types):
+    names = {dict: "a mapping", list: "a list", str: "a string", bool: "true/false"}
+    for value_type, name in names.items():
+        if isinstance(node.value, value_type):
             return name
     return "nothing" if node.value is None else "a number"
 
@@ -214,28 +210,13 @@ def _check_scalar(report: Report, node: Node, shape: Shape) -> None:
         if isinstance(value, str):
             _check_text(report, node, value, shape)
         elif is_bool or is_number:
-            unit = report.units.get(node.name, "") if is_number else ""
-            edits = (
-                replaced(node, f'"{node.raw}"') if _SAFE_NUMBER.match(node.raw) and not unit else ()
-            )
-            remedy = f'write "{node.raw}{unit}", or another unit' if unit else f'write "{node.raw}"'
-            if shown(node) == MASK:
-                remedy = "put the value in quotes, with a unit" if unit else QUOTE.remedy
-
-            report.add(
-                QUOTE,
-                node,
-                f"expected a string, got {describe_value(node)}",
-                edits=edits,
-                remedy=remedy,
-            )
+            _report_unquoted(report, node, report.units.get(node.name, "") if is_number else "")
         else:
             report.add(TYPE, node, f"expected a string, got {describe_value(node)}")
     elif kind == "quantity":
         if not (is_number or isinstance(value, str)) or not _is_quantity(value):
-            report.add(
-                TYPE, node, f"expected a quantity such as 500m or 1Gi, got {describe_value(node)}"
-            )
+            message = f"expected a quantity such as 500m or 1Gi, got {describe_value(node)}"
+            report.add(TYPE, node, message)
     elif kind == "int-or-text":
         if not isinstance(value, str | int) or is_bool:
             report.add(TYPE, node, f"expected {_NAMES[kind]}, got {describe_value(node)}")
@@ -250,6 +231,18 @@ def _check_scalar(report: Report, node: Node, shape: Shape) -> None:
             report.add(TYPE, node, message)
 
 
+def _report_unquoted(report: Report, node: Node, unit: str) -> None:
+    """Reports a number or a boolean in place of a string. ``unit`` is the one to suggest, if it needs one."""
+    if shown(node) == MASK:
+        remedy = "put the value in quotes, with a unit" if unit else QUOTE.remedy
+    else:
+        remedy = f'write "{node.raw}{unit}", or another unit' if unit else f'write "{node.raw}"'
+
+    edits = replaced(node, f'"{node.raw}"') if _SAFE_NUMBER.match(node.raw) and not unit else ()
+    message = f"expected a string, got {describe_value(node)}"
+    report.add(QUOTE, node, message, edits=edits, remedy=remedy)
+
+
 def _check_text(report: Report, node: Node, value: str, shape: Shape) -> None:
     if shape.type == "bytes":
         try:
@@ -261,12 +254,8 @@ def _check_text(report: Report, node: Node, value: str, shape: Shape) -> None:
         edits = replaced(node, _as_yaml_string(matches[0])) if len(matches) == 1 else ()
         near = nearest(value, shape.allowed)
         hint = f"; did you mean {near!r}?" if near else ""
-        report.add(
-            CHOICE,
-            node,
-            f"{shown(node)!r} is not one of {', '.join(shape.allowed)}{hint}",
-            edits=edits,
-        )
+        message = f"{shown(node)!r} is not one of {', '.join(shape.allowed)}{hint}"
+        report.add(CHOICE, node, message, edits=edits)
     elif shape.pattern and not re.search(shape.pattern, value):
         report.add(PATTERN, node, f"{shown(node)!r} does not match {shape.pattern}")
 

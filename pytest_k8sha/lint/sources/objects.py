@@ -80,10 +80,8 @@ def read(text: Text) -> Document:
 
     result = Document(may_be_patch=text.may_be_patch)
     for mistake in mistakes:
-        finding = syntax_error(UNREADABLE, text.path, mistake)
+        finding = _syntax_finding(text, mistake)
         if _is_escaped_dollar(text, mistake):
-            message = "\\$ is not an escape sequence of YAML"
-            finding = replace(finding, message=message, remedy="remove the backslash before each $")
             repaired = _without_escaped_dollars(text.text)
             if repaired != text.text:
                 # Without the backslashes, the rest can be checked.
@@ -98,6 +96,15 @@ def read(text: Text) -> Document:
     for root, shared in roots:
         _read_object(result, text.path, root, _source_at(sources, root.line), shared=shared)
     return result
+
+
+def _syntax_finding(text: Text, mistake: tree.Mistake) -> LintFinding:
+    finding = syntax_error(UNREADABLE, text.path, mistake)
+    if not _is_escaped_dollar(text, mistake):
+        return finding
+
+    message = "\\$ is not an escape sequence of YAML"
+    return replace(finding, message=message, remedy="remove the backslash before each $")
 
 
 def _skipped_file(text: Text, reason: str) -> Document:
@@ -152,9 +159,8 @@ def _objects(root: tree.Node) -> list[tree.Node]:
     for item in items:
         if item.entries and not {"apiVersion", "kind"} & item.entries.keys():
             item.entries["apiVersion"] = root.entries["apiVersion"]
-            item.entries["kind"] = tree.Node(
-                kind.removesuffix("List"), "kind", (item.line, item.column), item.end
-            )
+            start = item.line, item.column
+            item.entries["kind"] = tree.Node(kind.removesuffix("List"), "kind", start, item.end)
     return items
 
 
@@ -284,11 +290,8 @@ def _make_readable(manifest: Manifest, validated: validation.Validation) -> bool
         # The rules about quotas cannot evaluate an invalid scope.
         return not refused and not validated.values
 
-    if (
-        refused == ["spec"]
-        and root.get("spec", "template", "spec")
-        and not root.get("spec", "selector")
-    ):
+    lacks_selector = root.get("spec", "template", "spec") and not root.get("spec", "selector")
+    if refused == ["spec"] and lacks_selector:
         # Assume the selector that the workload is meant to have.
         template = data["spec"]["template"]
         labels = labels_of(template) or {"app": manifest.name}
@@ -296,11 +299,8 @@ def _make_readable(manifest: Manifest, validated: validation.Validation) -> bool
         data["spec"]["selector"] = {"matchLabels": labels}
         return True
 
-    if (
-        manifest.kind == "ConfigMap"
-        and refused
-        and all(name.startswith("data.") for name in refused)
-    ):
+    is_only_data = refused and all(name.startswith("data.") for name in refused)
+    if manifest.kind == "ConfigMap" and is_only_data:
         # With its values as strings, the program's settings can still be checked.
         node, _ = manifest.node("data")
         data["data"] = {key: value.text() or value.raw for key, value in node.entries.items()}

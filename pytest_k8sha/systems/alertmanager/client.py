@@ -15,7 +15,7 @@ import re
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, NamedTuple
 from urllib.parse import quote
 
 from pytest_k8sha.core.network import http_request
@@ -50,34 +50,39 @@ class Sent:
     """The number of replicas in its cluster, including itself."""
 
 
+class Matcher(NamedTuple):
+    """A condition on a label. For ``job!~"a.*"``, it is a regular expression, and not an equality."""
+
+    name: str
+    value: str
+    is_regex: bool
+    is_equal: bool
+
+    def holds(self, labels: Mapping[str, str]) -> bool | None:
+        """Returns None if the value of its label is unknown."""
+        actual = labels.get(self.name)
+        if actual is None:
+            return None
+        matches = bool(re.fullmatch(self.value, actual)) if self.is_regex else actual == self.value
+        return matches is self.is_equal
+
+
 @dataclass(frozen=True)
 class Silence:
     """An active silence. It suppresses the alerts for which all of its matchers hold."""
 
-    matchers: tuple[tuple[str, str, bool, bool], ...]
-    """Each is (label name, value, is regex, is equal): ``job!~"a.*"`` is ("job", "a.*", True, False)."""
+    matchers: tuple[Matcher, ...]
     said: str
     """A description for messages: when it ends, who created it, and its comment."""
 
     def hits(self, labels: Mapping[str, str]) -> bool | None:
         """Whether it silences an alert with these labels; None if that depends on other labels."""
-        results = [
-            _matcher_holds(labels.get(name), value, regex=regex, equal=equal)
-            for name, value, regex, equal in self.matchers
-        ]
+        results = [matcher.holds(labels) for matcher in self.matchers]
         if False in results:
             return False
         if None in results:
             return None
         return True
-
-
-def _matcher_holds(actual: str | None, value: str, *, regex: bool, equal: bool) -> bool | None:
-    """Returns whether a matcher holds for a label's value; None if that value is unknown."""
-    if actual is None:
-        return None
-    matches = bool(re.fullmatch(value, actual)) if regex else actual == value
-    return matches is equal
 
 
 @dataclass(frozen=True)
@@ -139,7 +144,7 @@ class Monitor:
                 continue
 
             matchers = tuple(
-                (each["name"], each["value"], each["isRegex"], each.get("isEqual", True))
+                Matcher(each["name"], each["value"], each["isRegex"], each.get("isEqual", True))
                 for each in silence["matchers"]
             )
             description = f"until {silence['endsAt']}, by {silence['createdBy']}: {redact_text(silence['comment'])}"

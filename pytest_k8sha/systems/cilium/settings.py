@@ -95,13 +95,9 @@ def settings_for(container: Container) -> Settings | None:
 
 def settings_in(config_map: Object, scope: Scope) -> Settings:
     """Returns the settings of a ConfigMap, as the agents in its namespace get them."""
-    daemon_sets = scope.by_name(
-        "apps", "DaemonSet", config_map["metadata"].get("namespace", "")
-    ).values()
-    return _read(
-        config_map,
-        next(filter(None, (container_of(obj, scope, AGENT) for obj in daemon_sets)), None),
-    )
+    daemon_sets = scope.by_name("apps", "DaemonSet", config_map["metadata"].get("namespace", ""))
+    agents = (container_of(obj, scope, AGENT) for obj in daemon_sets.values())
+    return _read(config_map, next(filter(None, agents), None))
 
 
 def config_maps(scope: Scope) -> list[Object]:
@@ -132,18 +128,12 @@ def agent_mistakes(settings: Settings) -> Iterator[Finding]:
             remedy = f"use one of {', '.join(allowed)}"
             yield settings.mistake(REJECTED, f"invalid-value:{key}", key, message, remedy)
 
-    for key, (version, replacement) in REPLACED.items():
-        if (
-            settings.get(key, "false") != "false"
-            and not settings.is_before(*version)
-            and not settings.partial
-        ):
-            message = (
-                f"Cilium {version[0]}.{version[1]} replaced {key}, and current releases ignore it"
-            )
-            yield settings.mistake(
-                NO_EFFECT, f"replaced-setting:{key}", key, message, f"use {replacement}"
-            )
+    for key, ((major, minor), replacement) in REPLACED.items():
+        is_set = settings.get(key, "false") != "false"
+        if is_set and not settings.is_before(major, minor) and not settings.partial:
+            message = f"Cilium {major}.{minor} replaced {key}, and current releases ignore it"
+            remedy = f"use {replacement}"
+            yield settings.mistake(NO_EFFECT, f"replaced-setting:{key}", key, message, remedy)
 
     yield from _routing_mistakes(settings)
     yield from _load_balancing_mistakes(settings)
@@ -156,16 +146,12 @@ def _bbr_mistakes(settings: Settings) -> Iterator[Finding]:
     masquerade = settings.name("enable-bpf-masquerade")
     masquerades = settings.is_on("enable-ipv4-masquerade", default=True)
     uses_iptables = masquerades and not settings.is_on("enable-bpf-masquerade")
-    if (
-        settings.is_on("enable-bandwidth-manager")
-        and settings.is_on("enable-bbr")
-        and not settings.is_on("enable-bbr-hostns-only")
-        and (uses_iptables or settings.is_on("enable-host-legacy-routing"))
-    ):
+    legacy_routing = "enable-host-legacy-routing"
+    has_bbr = settings.is_on("enable-bandwidth-manager") and settings.is_on("enable-bbr")
+    is_for_pods = has_bbr and not settings.is_on("enable-bbr-hostns-only")
+    if is_for_pods and (uses_iptables or settings.is_on(legacy_routing)):
         cause = (
-            f"{masquerade} is off"
-            if uses_iptables
-            else f"{settings.name('enable-host-legacy-routing')} is on"
+            f"{masquerade} is off" if uses_iptables else f"{settings.name(legacy_routing)} is on"
         )
         message = f"the agent does not start: {bbr} needs BPF host routing, but {cause}"
         remedy = f"turn {bbr} off, or meet the requirements of BPF host routing: BPF masquerading and no kube-proxy"
@@ -193,14 +179,12 @@ def _routing_mistakes(settings: Settings) -> Iterator[Finding]:
         )
 
     cidr = "ipv4-native-routing-cidr"
-    if (
-        not (settings.tunnels or settings.get(cidr) or settings.get("native-routing-cidr"))
-        and settings.get("ipam", "cluster-pool") in {"cluster-pool", "kubernetes"}
-        and all(
-            settings.is_on(key, default=True) for key in ("enable-ipv4", "enable-ipv4-masquerade")
-        )
-        and not settings.is_on("enable-ip-masq-agent")
-    ):
+    has_cidr = settings.get(cidr) or settings.get("native-routing-cidr")
+    has_own_ipam = settings.get("ipam", "cluster-pool") in {"cluster-pool", "kubernetes"}
+    has_ipv4 = settings.is_on("enable-ipv4", default=True)
+    masquerades = has_ipv4 and settings.is_on("enable-ipv4-masquerade", default=True)
+    needs_cidr = masquerades and has_own_ipam and not settings.is_on("enable-ip-masq-agent")
+    if needs_cidr and not settings.tunnels and not has_cidr:
         message = f"the agent does not start: native routing with masquerading needs {settings.name(cidr)}"
         remedy = "set it to the range in which the network routes the addresses of pods"
         key = "routing-mode" if settings.get("routing-mode") == "native" else "tunnel"
@@ -210,10 +194,8 @@ def _routing_mistakes(settings: Settings) -> Iterator[Finding]:
 def _load_balancing_mistakes(settings: Settings) -> Iterator[Finding]:
     """Finds direct server return (DSR) together with a tunnel that cannot carry it."""
     key = "bpf-lb-mode" if "bpf-lb-mode" in settings.values else "node-port-mode"
-    balances = settings.is_on("enable-node-port") or settings.get("kube-proxy-replacement") in {
-        "true",
-        "strict",
-    }
+    replaces_proxy = settings.get("kube-proxy-replacement") in {"true", "strict"}
+    balances = replaces_proxy or settings.is_on("enable-node-port")
     protocol = settings.get("tunnel-protocol", settings.get("tunnel", "vxlan"))
     dispatch = settings.get("bpf-lb-dsr-dispatch")
     if not (balances and settings.tunnels and settings.get(key) in {"dsr", "hybrid"}):
@@ -285,11 +267,8 @@ def config_map_mistakes(config_map: Object, scope: Scope) -> Iterator[Finding]:
         )
 
     has_tls_choice = {"hubble-disable-tls", "hubble-tls-cert-file"} & settings.values.keys()
-    if (
-        settings.is_on("enable-hubble")
-        and settings.get("hubble-listen-address")
-        and not has_tls_choice
-    ):
+    listens = settings.is_on("enable-hubble") and settings.get("hubble-listen-address")
+    if listens and not has_tls_choice:
         message = "Hubble has a listen address and no certificate: depending on the release, it does not listen, or "
         message += "serves all flows without TLS"
         remedy = "set hubble-disable-tls to false, and hubble-tls-cert-file, -key-file and -client-ca-files"

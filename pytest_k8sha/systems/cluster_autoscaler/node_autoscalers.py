@@ -35,8 +35,12 @@ class NodeGroup:
     max_size: int
 
     @property
+    def room(self) -> int:
+        return self.max_size - self.size
+
+    @property
     def can_grow(self) -> bool:
-        return self.size < self.max_size
+        return self.room > 0
 
 
 def node_groups(config_maps: Iterable[Mapping[str, Any]]) -> list[NodeGroup]:
@@ -61,15 +65,13 @@ class ClusterAutoscaler(NodeAutoscaler):
     @property
     def has_unknown_groups(self) -> bool:
         config_maps = self.autoscalers.objects("", "ConfigMap")
-        return not self.groups and any(
-            config_map["metadata"]["name"] == STATUS for config_map in config_maps
-        )
+        return not self.groups and any(obj["metadata"]["name"] == STATUS for obj in config_maps)
 
     @property
     def spare_nodes(self) -> int | None:
         if not self.groups:
             return None
-        return sum(group.max_size - group.size for group in self.groups if group.can_grow)
+        return sum(group.room for group in self.groups if group.can_grow)
 
     def growth(self, pod: Object, key: str, existing: Collection[str], needed: int) -> Growth:  # noqa: ARG002
         """Returns whether the node groups can add ``needed`` domains of the topology ``key`` for a pod.
@@ -88,31 +90,30 @@ class ClusterAutoscaler(NodeAutoscaler):
         if node_affinity.only_value(pod, {key, HOSTNAME, node_affinity.NODE_NAME}) or not groups:
             return Growth()
 
-        spare = [group.max_size - group.size for group in self.groups if group.size]
-        workers = [n for n in self.inventory.nodes if not node_roles.is_control_plane(n)]
-        tolerations = pod.get("tolerations") or []
-        accepted = [
-            taints.admits(node, tolerations) and node_affinity.matches(pod, node)
-            for node in workers
-        ]
-        if not (key == HOSTNAME and any(accepted) and spare):
-            is_certain = False
-        elif all(accepted):
-            is_certain = sum(spare) >= needed
-        else:
-            # It is not known which group a node belongs to, so this must hold for every assignment.
-            all_managed = sum(group.size for group in self.groups) >= len(workers)
-            is_certain = (min(spare) if all_managed else 0) >= needed
-
-        if is_certain:
+        if key == HOSTNAME and self._surely_adds(pod, needed):
             return Growth(needed, "Cluster Autoscaler can add a node")
-        if sum(group.max_size - group.size for group in groups) < needed:
-            return Growth(
-                reason="the node groups of Cluster Autoscaler are too close to their maxSize"
-            )
+        if sum(group.room for group in groups) < needed:
+            reason = "the node groups of Cluster Autoscaler are too close to their maxSize"
+            return Growth(reason=reason)
 
         reason = "Cluster Autoscaler has a node group below its maxSize, whose labels and taints are unknown"
         return Growth(reason=reason, possibly=True)
+
+    def _surely_adds(self, pod: Object, needed: int) -> bool:
+        """Whether groups with nodes that accept the pod have room for ``needed`` more."""
+        rooms = [group.room for group in self.groups if group.size]
+        workers = [n for n in self.inventory.nodes if not node_roles.is_control_plane(n)]
+        tolerations = pod.get("tolerations") or []
+        admitting = [node for node in workers if taints.admits(node, tolerations)]
+        accepting = [node for node in admitting if node_affinity.matches(pod, node)]
+        if not (accepting and rooms):
+            return False
+        if len(accepting) == len(workers):
+            return sum(rooms) >= needed
+
+        # It is not known which group a node belongs to, so this must hold for every assignment.
+        all_managed = sum(group.size for group in self.groups) >= len(workers)
+        return (min(rooms) if all_managed else 0) >= needed
 
     def failed_launches(self, _now: float, /) -> Iterator[Finding]:
         subject = ObjectRef.for_name(self.name)

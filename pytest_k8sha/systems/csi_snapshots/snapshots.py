@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import TYPE_CHECKING
+from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING, NamedTuple
 
 from pytest_k8sha.checks.restore.controls import BACKUP
 from pytest_k8sha.checks.restore.coverage.creation import created_at, is_newer, taken_at
@@ -21,6 +21,7 @@ from pytest_k8sha.extension import (
     is_being_deleted,
     name_of,
     redact_text,
+    value_at,
 )
 
 if TYPE_CHECKING:
@@ -30,6 +31,11 @@ API = "snapshot.storage.k8s.io/v1"
 DEFAULT_CLASS = "snapshot.storage.kubernetes.io/is-default-class"
 READY_TIMEOUT = HOUR
 """Seconds after which a snapshot that is not ready counts as failed. Large snapshots take a while to upload."""
+
+
+class _Problem(NamedTuple):
+    code: str
+    text: str
 
 
 @check(
@@ -73,35 +79,22 @@ def snapshots(
 
     Raises `NotEvaluated` if there are no such claims.
     """
-    snapshots_by_claim: dict[tuple[str, str], list[Object]] = {}
-    for snapshot in cluster.resource(API, "VolumeSnapshot").list():
-        source = (snapshot["spec"].get("source") or {}).get("persistentVolumeClaimName")
-        if source:
-            claim_snapshots = snapshots_by_claim.setdefault(
-                (snapshot["metadata"]["namespace"], source), []
-            )
-            if not is_being_deleted(snapshot):  # it stays readyToUse while terminating
-                claim_snapshots.append(snapshot)
-
+    snapshots_by_claim = _snapshots_by_claim(cluster)
     plans = {(plan.namespace, plan.claim): plan for plan in volume_plans}
     if not (snapshots_by_claim or plans):
         raise NotEvaluated(
             "no claim was ever snapshotted, and the restore plan names none in `volumes`"
         )
 
-    classes = {
-        c["metadata"]["name"]: c for c in cluster.resource(API, "VolumeSnapshotClass").list()
-    }
+    classes = {name_of(obj): obj for obj in cluster.resource(API, "VolumeSnapshotClass").list()}
     drivers = _drivers(cluster)
-    claims = {
-        (claim["metadata"]["namespace"], name_of(claim)): claim
-        for claim in cluster.resource("v1", "PersistentVolumeClaim").list()
-    }
+    listed_claims = cluster.resource("v1", "PersistentVolumeClaim").list()
+    claims = {(claim["metadata"]["namespace"], name_of(claim)): claim for claim in listed_claims}
+
     for key in sorted(snapshots_by_claim.keys() | plans.keys()):
         namespace, name = key
-        subject = Subject(
-            f"claim {namespace}/{name}", ObjectRef("PersistentVolumeClaim", name, namespace)
-        )
+        ref = ObjectRef("PersistentVolumeClaim", name, namespace)
+        subject = Subject(f"claim {namespace}/{name}", ref)
         if key in plans:
             judge.require(subject)
 
@@ -123,7 +116,12 @@ def snapshots(
             judge.skipped(subject, "its snapshots are of an earlier claim with the same name")
             continue
 
-        problems = _snapshot_problems(own, plan, now, classes, drivers)
+        problems = [_Problem("none", "it has no snapshot")]
+        if own:
+            problems = [
+                *_snapshot_problems(own, plan, now),
+                *_class_problems(own, classes, drivers),
+            ]
         if claim is None and not problems:
             judge.inconclusive(subject, "the claim does not exist, although it has snapshots")
             continue
@@ -135,75 +133,68 @@ def snapshots(
         judge.that(not problems, subject, seen=summary, rule=rule, code=f"volume-snapshots:{codes}")
 
 
+def _snapshots_by_claim(cluster: ConnectedCluster) -> dict[tuple[str, str], list[Object]]:
+    """The key is the namespace and the name of the claim. Its list is empty if all are being deleted."""
+    by_claim: dict[tuple[str, str], list[Object]] = {}
+    for snapshot in cluster.resource(API, "VolumeSnapshot").list():
+        source = value_at(snapshot, "spec.source.persistentVolumeClaimName")
+        if source:
+            of_claim = by_claim.setdefault((snapshot["metadata"]["namespace"], source), [])
+            if not is_being_deleted(snapshot):  # it stays readyToUse while terminating
+                of_claim.append(snapshot)
+    return by_claim
+
+
 def _drivers(cluster: ConnectedCluster) -> set[str]:
     """Returns the CSI drivers of a cluster. A driver need not have a CSIDriver object; kubelets register it anyway
     (https://kubernetes-csi.github.io/docs/csi-driver-object.html)."""
-    drivers = {
-        driver["metadata"]["name"]
-        for driver in cluster.resource("storage.k8s.io/v1", "CSIDriver").list()
-    }
-    nodes = cluster.resource("storage.k8s.io/v1", "CSINode").list()
-    return drivers | {
-        driver["name"] for node in nodes for driver in node["spec"].get("drivers") or []
-    }
+    drivers = set(map(name_of, cluster.resource("storage.k8s.io/v1", "CSIDriver").list()))
+    for node in cluster.resource("storage.k8s.io/v1", "CSINode").list():
+        drivers.update(driver["name"] for driver in node["spec"].get("drivers") or [])
+    return drivers
 
 
-def _snapshot_problems(
-    claim_snapshots: Sequence[Object],
-    plan: VolumePlan,
-    now: float,
-    classes: dict[str, Object],
-    drivers: set[str],
-) -> list[tuple[str, str]]:
-    """Returns a cause code and a description for each problem with the snapshots of one claim."""
-    if not claim_snapshots:
-        return [("none", "it has no snapshot")]
-
-    problems = []
-    usable = [
-        snapshot for snapshot in claim_snapshots if (snapshot.get("status") or {}).get("readyToUse")
-    ]
-    for snapshot in claim_snapshots:
-        status = snapshot.get("status") or {}
-        name = snapshot["metadata"]["name"]
+def _snapshot_problems(own: Sequence[Object], plan: VolumePlan, now: float) -> Iterator[_Problem]:
+    """Yields why the snapshots of one claim are unusable, too few or too old."""
+    usable = []
+    for snapshot in own:
         age = now - seconds_of(snapshot["metadata"]["creationTimestamp"])
-        error = redact_text((status.get("error") or {}).get("message"))
-        if not status.get("readyToUse") and (error or age > READY_TIMEOUT):
-            message = (
-                f"snapshot {name} cannot be used {format_hours(age)} after it was created: "
-                f"{error or 'no reason given'}"
-            )
-            problems.append(("not-ready", message))
+        error = redact_text(value_at(snapshot, "status.error.message"))
+        if value_at(snapshot, "status.readyToUse"):
+            usable.append(snapshot)
+        elif error or age > READY_TIMEOUT:
+            text = f"snapshot {name_of(snapshot)} cannot be used {format_hours(age)} after it was created"
+            yield _Problem("not-ready", f"{text}: {error or 'no reason given'}")
 
     if len(usable) < plan.keep:
-        problems.append(("too-few", f"{len(usable)} of its snapshots can be used"))
-    if usable:
-        newest = max(usable, key=creation_time)
-        age = now - creation_time(newest)
-        name = newest["metadata"]["name"]
-        if age < -1:  # both times are in whole seconds
-            message = (
-                f"its newest snapshot {name} is {format_hours(-age)} in the future: "
-                "a clock or its timestamp is wrong"
-            )
-            problems.append(("in-future", message))
-        elif age > plan.max_age:
-            problems.append(("too-old", f"its newest snapshot {name} is {format_hours(age)} old"))
+        yield _Problem("too-few", f"{len(usable)} of its snapshots can be used")
+    if not usable:
+        return
 
-    # The class is that of the newest snapshot, whether it is usable or not.
-    class_name = max(claim_snapshots, key=creation_time)["spec"].get("volumeSnapshotClassName")
-    default = [n for n, c in classes.items() if annotations_of(c).get(DEFAULT_CLASS) == "true"]
-    if class_name and class_name not in classes:
-        problems.append(("class-missing", f"its VolumeSnapshotClass {class_name} does not exist"))
-    elif not class_name and not default:
-        problems.append(
-            ("no-default-class", "it names no VolumeSnapshotClass, and none is the default")
-        )
-    elif class_name and classes[class_name].get("driver") not in drivers:
-        driver = classes[class_name].get("driver")
-        message = f"the driver {driver} of its VolumeSnapshotClass {class_name} is not installed"
-        problems.append(("driver-missing", message))
-    return problems
+    newest = max(usable, key=creation_time)
+    age = now - creation_time(newest)
+    if age < -1:  # both times are in whole seconds
+        text = f"its newest snapshot {name_of(newest)} is {format_hours(-age)} in the future"
+        yield _Problem("in-future", f"{text}: a clock or its timestamp is wrong")
+    elif age > plan.max_age:
+        text = f"its newest snapshot {name_of(newest)} is {format_hours(age)} old"
+        yield _Problem("too-old", text)
+
+
+def _class_problems(
+    own: Sequence[Object], classes: dict[str, Object], drivers: set[str]
+) -> Iterator[_Problem]:
+    """Checks the class of the newest snapshot, whether that is usable or not."""
+    name = max(own, key=creation_time)["spec"].get("volumeSnapshotClassName")
+    if not name:
+        if not any(annotations_of(obj).get(DEFAULT_CLASS) == "true" for obj in classes.values()):
+            text = "it names no VolumeSnapshotClass, and none is the default"
+            yield _Problem("no-default-class", text)
+    elif name not in classes:
+        yield _Problem("class-missing", f"its VolumeSnapshotClass {name} does not exist")
+    elif (driver := classes[name].get("driver")) not in drivers:
+        text = f"the driver {driver} of its VolumeSnapshotClass {name} is not installed"
+        yield _Problem("driver-missing", text)
 
 
 def creation_time(snapshot: Object) -> float:

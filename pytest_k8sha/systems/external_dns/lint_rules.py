@@ -80,11 +80,8 @@ def record_mistakes(record: Record) -> Iterator[Finding]:
         yield mistake("invalid-failover", message, "write PRIMARY or SECONDARY")
 
     if record.policies and not record.identifier:
-        yield mistake(
-            "no-set-identifier",
-            "Route 53 rejects a routing policy without a set identifier",
-            "add one",
-        )
+        message = "Route 53 rejects a routing policy without a set identifier"
+        yield mistake("no-set-identifier", message, "add one")
 
     if len(record.policies) > 1:
         message = f"Route 53 rejects {' with '.join(record.policies)}"
@@ -93,15 +90,11 @@ def record_mistakes(record: Record) -> Iterator[Finding]:
     # Only an alias record can take its health from its target, and an IP address is no alias.
     has_ip_target = _ip_versions(record) & {4, 6}
     is_unchecked = properties.get("aws-evaluate-target-health") == "false" or has_ip_target
-    if (
-        properties.get("aws-failover") == "PRIMARY"
-        and is_unchecked
-        and "aws-health-check-id" not in record.properties
-    ):
+    is_primary = properties.get("aws-failover") == "PRIMARY"
+    if is_primary and is_unchecked and "aws-health-check-id" not in record.properties:
         message = "the primary has no health check, so Route 53 never fails over"
-        yield mistake(
-            "no-health-check", message, "create a health check, and set aws-health-check-id"
-        )
+        remedy = "create a health check, and set aws-health-check-id"
+        yield mistake("no-health-check", message, remedy)
 
     expected = {"A": 4, "AAAA": 6}.get(properties.get("type", ""))
     is_alias = "true" in {properties.get("alias"), properties.get("aws-alias")}
@@ -187,48 +180,49 @@ def _federated(obj: Object, _: Scope) -> Iterator[Finding]:
     clusters = value_at(obj, "spec.placement.clusters")
     published: list[Record] = []
     for index, entry in enumerate(value_at(obj, "spec.overrides") or ()):
-        annotations: dict[str, str] = {}
-        for override in entry.get("clusterOverrides") or ():
-            # An override is a JSON patch of all annotations, or of one, whose "/" is written "~1".
-            parent, _path, key = override.get("path", "").partition("/metadata/annotations")
-            if not parent and override.get("path") and override.get("op") != "remove":
-                annotations |= (
-                    {key[1:].replace("~1", "/"): override["value"]} if key else override["value"]
-                )
-
-        copy = {**template, "metadata": {"annotations": annotations}}
+        copy = {**template, "metadata": {"annotations": _overridden_annotations(entry)}}
         at = FieldPath(obj, ("spec", "overrides", index))
-        for record in (
-            replace(record, location=at)
-            for record in records.annotated(copy, at)
-            if record.is_explicit
-        ):
+        explicit = [record for record in records.annotated(copy, at) if record.is_explicit]
+        for record in [replace(record, location=at) for record in explicit]:
             yield from record_mistakes(record)
             if any(records.contest(record, earlier) for earlier in published):
-                yield DNS_RECORD.failed(
-                    "record-contested", at, f"several clusters {_contested(record)}", PER_CLUSTER
-                )
+                message = f"several clusters {_contested(record)}"
+                yield DNS_RECORD.failed("record-contested", at, message, PER_CLUSTER)
             published.append(record)
 
     has_selector = value_at(obj, "spec.placement.clusterSelector") is not None
     is_shared = has_selector if clusters is None else len(clusters) > 1
-    if not is_shared or published:
-        return
+    if is_shared and not published:
+        yield from _shared_records(template, FieldPath(obj, ("spec", "template")))
 
-    for record in records.annotated(template, FieldPath(obj, ("spec", "template"))):
-        if record.is_explicit and records.contest(record, record):
-            message = f"with these annotations, all clusters would {_contested(record)}"
-            yield DNS_RECORD.failed(
-                "record-contested", record.location, message, PER_CLUSTER, "warning"
-            )
-            if "ttl" not in record.properties:
-                message = (
-                    f"{record.name} has the provider's default TTL, "
-                    f"often {DEFAULT_TTL} s, which delays a failover"
-                )
-                yield DNS_RECORD.failed(
-                    "default-ttl", record.location, message, "set the annotation ttl", "note"
-                )
+
+def _overridden_annotations(entry: Object) -> dict[str, str]:
+    annotations: dict[str, str] = {}
+    for override in entry.get("clusterOverrides") or ():
+        # An override is a JSON patch of all annotations, or of one, whose "/" is written "~1".
+        parent, is_about_annotations, key = override.get("path", "").partition(
+            "/metadata/annotations"
+        )
+        if parent or not is_about_annotations or override.get("op") == "remove":
+            continue
+
+        value = override["value"]
+        annotations |= {key[1:].replace("~1", "/"): value} if key else value
+    return annotations
+
+
+def _shared_records(template: Object, template_at: FieldPath) -> Iterator[Finding]:
+    """Reports the records of a template that every cluster would publish."""
+    for record in records.annotated(template, template_at):
+        if not (record.is_explicit and records.contest(record, record)):
+            continue
+
+        at = record.location
+        message = f"with these annotations, all clusters would {_contested(record)}"
+        yield DNS_RECORD.failed("record-contested", at, message, PER_CLUSTER, "warning")
+        if "ttl" not in record.properties:
+            message = f"{record.name} has the provider's default TTL, often {DEFAULT_TTL} s, which delays a failover"
+            yield DNS_RECORD.failed("default-ttl", at, message, "set the annotation ttl", "note")
 
 
 def _contested(record: Record) -> str:
@@ -241,9 +235,8 @@ def controller_mistakes(deployment: Object, scope: Scope) -> Iterator[Finding]:
     if "external-dns" not in str(value_at(deployment, "spec.template.spec.containers")):
         return
 
-    for controller in (
-        c for c in records.controllers(scope) if c.container.pod.owner is deployment
-    ):
+    own = [each for each in records.controllers(scope) if each.container.pod.owner is deployment]
+    for controller in own:
         at = controller.container.location
         if "--dry-run" in controller.container.argv:
             remedy = "remove the flag"

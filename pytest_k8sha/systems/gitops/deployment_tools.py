@@ -26,10 +26,8 @@ _ARGO_PATCH_FIELD = (
 
 
 def _annotated(obj: Mapping[str, Any], key: str, value: str) -> Mapping[str, Any]:
-    return {
-        **obj,
-        "metadata": {**obj["metadata"], "annotations": {**annotations_of(obj), key: value}},
-    }
+    annotations = {**annotations_of(obj), key: value}
+    return {**obj, "metadata": {**obj["metadata"], "annotations": annotations}}
 
 
 def _application(obj: Mapping[str, Any]) -> str:
@@ -39,13 +37,10 @@ def _application(obj: Mapping[str, Any]) -> str:
     copied from another object. Most charts set ``app.kubernetes.io/instance``, so that label counts
     only if Argo CD wrote to the object.
     """
-    application, _, target = (
-        annotations_of(obj).get("argocd.argoproj.io/tracking-id", "").partition(":")
-    )
-    if not (
-        target.startswith(f"{group_of(obj)}/{obj['kind']}:")
-        and target.endswith(f"/{obj['metadata']['name']}")
-    ):
+    tracking_id = annotations_of(obj).get("argocd.argoproj.io/tracking-id", "")
+    application, _, target = tracking_id.partition(":")
+    has_own_kind = target.startswith(f"{group_of(obj)}/{obj['kind']}:")
+    if not (has_own_kind and target.endswith(f"/{name_of(obj)}")):
         application = labels_of(obj).get("argocd.argoproj.io/instance", "")
     if not application and _argo_wrote(obj):
         application = labels_of(obj).get("app.kubernetes.io/instance", "")
@@ -56,10 +51,8 @@ def _application(obj: Mapping[str, Any]) -> str:
 
 
 def _argo_wrote(obj: Mapping[str, Any]) -> bool:
-    return any(
-        entry.get("manager") == "argocd-controller"
-        for entry in obj["metadata"].get("managedFields") or []
-    )
+    entries = obj["metadata"].get("managedFields") or []
+    return any(entry.get("manager") == "argocd-controller" for entry in entries)
 
 
 def _sync_options(obj: Mapping[str, Any]) -> set[str]:
@@ -69,42 +62,40 @@ def _sync_options(obj: Mapping[str, Any]) -> set[str]:
 def _argo_options(
     manifest: Mapping[str, Any], live: Mapping[str, Any], objects: ObjectsOfKind
 ) -> Mapping[str, Any]:
-    """Returns the manifest with all sync options that apply to it, including those of its Application.
-
-    An Application cannot set ``Force``. By default, each sync deletes a hook before it creates it.
-    """
+    """Returns the manifest with all sync options that apply to it, including those of its Application."""
     options = _sync_options(manifest) | _sync_options(live)
     name = _application(live).rpartition(" ")[2]
     for application in objects("argoproj.io", "Application"):
-        if name in {
-            name_of(application),
-            f"{application['metadata'].get('namespace')}_{name_of(application)}",
-        }:
-            policy = value_at(application, "spec.syncPolicy") or {}
-            inherited = set(policy.get("syncOptions") or ()) - {"Force=true"}
-            if any(option.startswith("Prune=") for option in options):
-                inherited.discard("Prune=false")
+        qualified_name = f"{application['metadata'].get('namespace')}_{name_of(application)}"
+        if name in {name_of(application), qualified_name}:
+            options |= _inherited_options(application, options)
 
-            automated = policy.get("automated")
-            if (
-                automated is not None
-                and automated.get("enabled") is not False
-                and not automated.get("prune")
-            ):
-                inherited.add("Prune=false")
-            options |= inherited
+    if name and _argo_hook(manifest) and _is_deleted_first(manifest):
+        options = {"Force=true", "Replace=true"}
+    return _annotated(manifest, _SYNC_OPTIONS, ",".join(options))
 
-    policies = [
-        annotations_of(manifest).get(f"{tool}/hook-delete-policy")
-        for tool in ("argocd.argoproj.io", "helm.sh")
-    ]
+
+def _inherited_options(application: Mapping[str, Any], own: set[str]) -> set[str]:
+    """Returns what an object with its ``own`` options gets from its Application, which cannot set ``Force``."""
+    policy = value_at(application, "spec.syncPolicy") or {}
+    inherited = set(policy.get("syncOptions") or ()) - {"Force=true"}
+    if any(option.startswith("Prune=") for option in own):
+        inherited.discard("Prune=false")
+
+    automated = policy.get("automated")
+    is_automated = automated is not None and automated.get("enabled") is not False
+    if is_automated and not value_at(automated, "prune"):
+        inherited.add("Prune=false")
+    return inherited
+
+
+def _is_deleted_first(hook: Mapping[str, Any]) -> bool:
+    """Whether each sync deletes a hook before it creates it, which is the default."""
+    tools = ("argocd.argoproj.io", "helm.sh")
+    policies = [annotations_of(hook).get(f"{tool}/hook-delete-policy") for tool in tools]
     # Argo CD writes BeforeHookCreation, and Helm before-hook-creation.
     normalized = str(policies).lower().replace("-", "")
-    deletes_first = not any(policies) or "beforehookcreation" in normalized
-    if name and _argo_hook(manifest) and deletes_first:
-        options = {"Force=true", "Replace=true"}
-
-    return _annotated(manifest, _SYNC_OPTIONS, ",".join(options))
+    return not any(policies) or "beforehookcreation" in normalized
 
 
 def _argo_skips(manifest: Mapping[str, Any], *_: object) -> bool:
@@ -112,10 +103,9 @@ def _argo_skips(manifest: Mapping[str, Any], *_: object) -> bool:
 
 
 def _argo_hook(obj: Mapping[str, Any]) -> bool:
-    return not (
-        _argo_skips(obj)
-        or annotations_of(obj).keys().isdisjoint({"argocd.argoproj.io/hook", "helm.sh/hook"})
-    )
+    annotations = annotations_of(obj)
+    is_hook = "argocd.argoproj.io/hook" in annotations or "helm.sh/hook" in annotations
+    return is_hook and not _argo_skips(obj)
 
 
 def _argo_keeps(obj: Mapping[str, Any]) -> bool:
@@ -138,6 +128,10 @@ def _argo_replaces(manifest: Mapping[str, Any]) -> bool:
     return {"Force=true", "Replace=true"} <= _sync_options(manifest) and not is_exempt
 
 
+def _argo_replaces_unchanged(obj: Mapping[str, Any]) -> bool:
+    return _argo_replaces(obj) and "ApplyOutOfSyncOnly=true" not in _sync_options(obj)
+
+
 def _argo_forces(manifest: Mapping[str, Any], *_: object) -> bool:
     """Returns whether Argo CD recreates the object when the API server rejects an update."""
     options = _sync_options(manifest)
@@ -146,11 +140,8 @@ def _argo_forces(manifest: Mapping[str, Any], *_: object) -> bool:
 
 def _flux_has(obj: Mapping[str, Any], *settings: str) -> bool:
     """Whether a label or an annotation is one of the settings, such as ``prune=disabled``. Case does not matter."""
-    entries = {
-        f"{key}={value}".lower()
-        for read in (labels_of, annotations_of)
-        for key, value in read(obj).items()
-    }
+    pairs = [*labels_of(obj).items(), *annotations_of(obj).items()]
+    entries = {f"{key}={value}".lower() for key, value in pairs}
     return any(f"{_KUSTOMIZE}/{setting}" in entries for setting in settings)
 
 
@@ -164,9 +155,8 @@ def _flux_source(obj: Mapping[str, Any]) -> str:
     labels = labels_of(obj)
     is_paused = _flux_has(obj, "reconcile=disabled")
     for controller, kind in (("helm", "HelmRelease"), ("kustomize", "Kustomization")):
-        name, namespace = (
-            labels.get(f"{controller}.toolkit.fluxcd.io/{key}") for key in ("name", "namespace")
-        )
+        name = labels.get(f"{controller}.toolkit.fluxcd.io/name")
+        namespace = labels.get(f"{controller}.toolkit.fluxcd.io/namespace")
         if name and namespace and not (is_paused and kind == "Kustomization"):
             return f"Flux {kind} {namespace}/{name}"
     return ""
@@ -195,27 +185,23 @@ def _flux_keeps(obj: Mapping[str, Any]) -> bool:
 
 
 def _flux_skips(manifest: Mapping[str, Any], live: Mapping[str, Any]) -> bool:
-    is_skipped = _flux_has(manifest, "ssa=ifnotpresent", *_FLUX_IGNORES) or _flux_has(
-        live, *_FLUX_IGNORES
-    )
-    return is_skipped and not _is_helm(live)
+    is_ignored = flux_ignores(manifest) or flux_ignores(live)
+    return (is_ignored or _flux_has(manifest, "ssa=ifnotpresent")) and not _is_helm(live)
 
 
 def _flux_options(
     manifest: Mapping[str, Any], live: Mapping[str, Any], objects: ObjectsOfKind
 ) -> Mapping[str, Any]:
     """Returns the manifest with the ``prune`` and ``force`` settings of its Kustomization as annotations."""
+    labels = labels_of(live)
+    owner = labels.get(f"{_KUSTOMIZE}/namespace"), labels.get(f"{_KUSTOMIZE}/name")
     for obj in objects(_KUSTOMIZE, "Kustomization"):
-        if all(
-            labels_of(live).get(f"{_KUSTOMIZE}/{key}") == obj["metadata"][key]
-            for key in ("namespace", "name")
-        ):
-            for key, value, annotation in (
-                ("prune", False, "disabled"),
-                ("force", True, "enabled"),
-            ):
-                if value_at(obj, f"spec.{key}") is value:
-                    manifest = _annotated(manifest, f"{_KUSTOMIZE}/{key}", annotation)
+        if (obj["metadata"]["namespace"], name_of(obj)) != owner:
+            continue
+        if value_at(obj, "spec.prune") is False:
+            manifest = _annotated(manifest, f"{_KUSTOMIZE}/prune", "disabled")
+        if value_at(obj, "spec.force") is True:
+            manifest = _annotated(manifest, f"{_KUSTOMIZE}/force", "enabled")
     return manifest
 
 
@@ -232,9 +218,7 @@ DEPLOYMENT_TOOLS = [
         always_recreates=_argo_replaces,
         recreates_if_invalid=_argo_forces,
         patch_field=lambda _: _ARGO_PATCH_FIELD,
-        recreates_unchanged=lambda obj: (
-            _argo_replaces(obj) and "ApplyOutOfSyncOnly=true" not in _sync_options(obj)
-        ),
+        recreates_unchanged=_argo_replaces_unchanged,
         skips=_argo_skips,
         with_options=_argo_options,
     ),

@@ -108,7 +108,9 @@ def _policy_mistakes(policy: Object, at: FieldPath, *, has_detection: bool) -> I
     location = at / "loadBalancer" / "localityLbSetting"
     yield from locality_setting(locality, location)
     yield from _detection_mistakes(detection, at / "outlierDetection")
+
     fails_over = locality.get("failover") or locality.get("failoverPriority")
+    pinned = [entry for entry in locality.get("distribute") or [] if _has_one_locality(entry)]
     if locality.get("enabled") is False:
         if fails_over:
             message = "the failover is disabled"
@@ -125,29 +127,29 @@ def _policy_mistakes(policy: Object, at: FieldPath, *, has_detection: bool) -> I
         else:
             message = "without outlierDetection, Istio neither prefers the caller's locality nor fails over from it"
             yield NO_FAILOVER.failed("no-outlier-detection", location, message, remedy)
-    elif pinned := [
-        entry for entry in locality.get("distribute") or [] if _has_one_locality(entry)
-    ]:
+    elif pinned:
         message = f"all requests from {pinned[0].get('from')} go to one locality, and none to another when it fails"
         remedy = "move a part of the weight of 100 to a second locality, or replace distribute with failover"
         yield NO_FAILOVER.failed(
             "one-locality", location / "distribute", message, remedy, "warning"
         )
     elif fails_over:
-        percent = detection.get("maxEjectionPercent", 100)
-        if percent < 100:
-            message = (
-                f"at most {percent} % of all endpoints are ejected, "
-                "so a larger failed locality keeps some traffic"
-            )
-            field = at / "outlierDetection" / "maxEjectionPercent"
-            yield NO_FAILOVER.failed("ejection-limit", field, message, "set it to 100", "warning")
+        yield from _partial_ejection(detection, at / "outlierDetection")
 
-        percent = detection.get("minHealthPercent")
-        if percent:
-            message = f"when fewer than {percent} % of the endpoints are healthy, failed ones get requests again"
-            field = at / "outlierDetection" / "minHealthPercent"
-            yield NO_FAILOVER.failed("panic-threshold", field, message, "set it to 0", "note")
+
+def _partial_ejection(detection: Object, at: FieldPath) -> Iterator[Finding]:
+    """Finds the limits of an ``outlierDetection`` that leave traffic with failed endpoints."""
+    percent = detection.get("maxEjectionPercent", 100)
+    if percent < 100:
+        message = f"at most {percent} % of all endpoints are ejected, so a larger failed locality keeps some traffic"
+        field = at / "maxEjectionPercent"
+        yield NO_FAILOVER.failed("ejection-limit", field, message, "set it to 100", "warning")
+
+    percent = detection.get("minHealthPercent")
+    if percent:
+        message = f"when fewer than {percent} % of the endpoints are healthy, failed ones get requests again"
+        field = at / "minHealthPercent"
+        yield NO_FAILOVER.failed("panic-threshold", field, message, "set it to 0", "note")
 
 
 def _has_one_locality(entry: Object) -> bool:
@@ -217,11 +219,8 @@ def service_entry(obj: Object, scope: Scope) -> Iterator[Finding]:
                 f"host-of-service:{host}", at / "hosts" / index, message, remedy, "warning"
             )
 
-        if (
-            "*" in host
-            and resolution in {"DNS", "DNS_ROUND_ROBIN"}
-            and not (endpoints or "workloadSelector" in spec)
-        ):
+        looks_up_hosts = not (endpoints or "workloadSelector" in spec)
+        if "*" in host and resolution in {"DNS", "DNS_ROUND_ROBIN"} and looks_up_hosts:
             message = f"the resolution {resolution} cannot look up the wildcard {host}"
             yield REFUSED.failed(
                 "wildcard-dns", at / "hosts" / index, message, "set resolution: NONE"

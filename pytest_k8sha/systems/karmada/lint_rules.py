@@ -46,9 +46,9 @@ def is_divided(policy: Object) -> bool:
     """Whether a policy divides the replicas among its clusters. Without replicaScheduling, each cluster runs them
     all."""
     scheduling = value_at(policy, "spec.placement.replicaScheduling")
-    return (
-        scheduling is not None and scheduling.get("replicaSchedulingType", "Divided") == "Divided"
-    )
+    if scheduling is None:
+        return False
+    return bool(scheduling.get("replicaSchedulingType", "Divided") == "Divided")
 
 
 @lint_rule(
@@ -59,16 +59,12 @@ def propagation(policy: Object, _: Scope) -> Iterator[Finding]:
     failover."""
     at = FieldPath(policy, ("spec", "placement"))
     names = named_clusters(policy)
-    for code, path, message, remedy in _rejected(policy):
-        yield REJECTED.failed(
-            code, FieldPath(policy, ("spec", *path)), f"the webhook rejects it: {message}", remedy
-        )
+    yield from _rejected(policy)
 
     constraints = value_at(policy, "spec.placement.spreadConstraints") or []
     # Each group, such as a region or a zone, needs at least one cluster.
-    needed = max(
-        (c.get("minGroups", 1) for c in constraints if not c.get("spreadByLabel")), default=1
-    )
+    minimums = [c.get("minGroups", 1) for c in constraints if not c.get("spreadByLabel")]
+    needed = max(minimums, default=1)
     if names is not None and len(names) < needed:
         message = (
             f"it needs at least {needed} of the clusters, and its affinity allows {len(names)}"
@@ -84,10 +80,8 @@ def propagation(policy: Object, _: Scope) -> Iterator[Finding]:
 
     for index, toleration in enumerate(value_at(policy, "spec.placement.clusterTolerations") or []):
         covers_all = toleration.get("operator") == "Exists" and not toleration.get("key")
-        is_endless = (
-            toleration.get("effect", "NoExecute") == "NoExecute"
-            and "tolerationSeconds" not in toleration
-        )
+        evicts = toleration.get("effect", "NoExecute") == "NoExecute"
+        is_endless = evicts and "tolerationSeconds" not in toleration
         if covers_all and is_endless and value_at(policy, "spec.failover.cluster") is not None:
             message = "it sets spec.failover.cluster, but tolerates every NoExecute taint without a time limit"
             remedy = "remove the toleration"
@@ -118,50 +112,43 @@ def other_namespaces(policy: Object, _: Scope) -> Iterator[Finding]:
         )
 
 
-def _rejected(policy: Object) -> Iterator[tuple[str, tuple[str | int, ...], str, str]]:
-    """Yields the cause code, field, message and remedy for what the schema allows and the webhook does not."""
+def _rejected(policy: Object) -> Iterator[Finding]:
+    """Yields what the schema allows and the webhook does not."""
+
+    def rejection(code: str, field: str, reason: str, remedy: str) -> Finding:
+        at = FieldPath(policy, ("spec", *field.split(".")))
+        return REJECTED.failed(code, at, f"the webhook rejects it: {reason}", remedy)
+
     spec = policy["spec"]
     placement = value_at(policy, "spec.placement") or {}
     if "clusterAffinity" in placement and "clusterAffinities" in placement:
-        yield (
-            "two-affinities",
-            ("placement",),
-            "it has clusterAffinity and clusterAffinities",
-            "remove one of them",
-        )
+        reason = "it has clusterAffinity and clusterAffinities"
+        yield rejection("two-affinities", "placement", reason, "remove one of them")
 
     if value_at(spec, "failover.application") is not None and not spec.get("propagateDeps"):
-        message = "failover.application needs the dependencies of the workload"
-        yield (
-            "no-dependencies",
-            ("failover", "application"),
-            message,
-            "set spec.propagateDeps: true",
-        )
+        reason = "failover.application needs the dependencies of the workload"
+        remedy = "set spec.propagateDeps: true"
+        yield rejection("no-dependencies", "failover.application", reason, remedy)
 
     constraints = placement.get("spreadConstraints") or []
-    path = ("placement", "spreadConstraints")
     fields = {c.get("spreadByField", "cluster") for c in constraints if not c.get("spreadByLabel")}
     if fields and "cluster" not in fields:
-        message = f"it spreads by {', '.join(sorted(fields))} without a constraint for clusters"
-        yield "no-cluster-constraint", path, message, "add a constraint with spreadByField: cluster"
+        reason = f"it spreads by {', '.join(sorted(fields))} without a constraint for clusters"
+        remedy = "add a constraint with spreadByField: cluster"
+        yield rejection("no-cluster-constraint", "placement.spreadConstraints", reason, remedy)
 
     if any(0 < c.get("maxGroups", 0) < c.get("minGroups", 0) for c in constraints):
-        yield (
-            "groups-inverted",
-            path,
-            "maxGroups is below minGroups",
-            "raise maxGroups, or lower minGroups",
-        )
+        reason = "maxGroups is below minGroups"
+        remedy = "raise maxGroups, or lower minGroups"
+        yield rejection("groups-inverted", "placement.spreadConstraints", reason, remedy)
 
 
 def _weights(policy: Object, names: set[str] | None, at: FieldPath) -> Iterator[Finding]:
     """Yields the static weights that Karmada ignores. ``names`` is the result of `named_clusters`."""
     scheduling = value_at(policy, "spec.placement.replicaScheduling") or {}
     weights = value_at(scheduling, "weightPreference.staticWeightList") or []
-    if weights and (
-        not is_divided(policy) or scheduling.get("replicaDivisionPreference") == "Aggregated"
-    ):
+    is_aggregated = scheduling.get("replicaDivisionPreference") == "Aggregated"
+    if weights and (is_aggregated or not is_divided(policy)):
         mode = "Aggregated" if is_divided(policy) else "Duplicated"
         remedy = "set replicaSchedulingType: Divided and replicaDivisionPreference: Weighted, or remove the weights"
         message = f"Karmada ignores the weights of a {mode} placement"
@@ -170,11 +157,10 @@ def _weights(policy: Object, names: set[str] | None, at: FieldPath) -> Iterator[
         message = "Karmada ignores staticWeightList, because dynamicWeight is set"
         yield BAD_DIVISION.failed("weights-ignored", at, message, "remove one of them", "warning")
     elif names is not None:
-        weighted = {
-            name
-            for weight in weights
-            for name in value_at(weight, "targetCluster.clusterNames") or []
-        }
+        weighted: set[str] = set()
+        for weight in weights:
+            weighted.update(value_at(weight, "targetCluster.clusterNames") or [])
+
         stray = ", ".join(sorted(weighted - names))
         if stray:
             message = f"it has a weight for {stray}, which its affinity does not select"
@@ -186,13 +172,11 @@ def _propagated_by(override: Object, scope: Scope) -> list[Object]:
     """Returns the policies that propagate the objects of an OverridePolicy, if both select all of them by name."""
 
     def selected(policy: Object) -> set[tuple[str, str]]:
-        return {
-            (s["kind"], s.get("name", "")) for s in value_at(policy, "spec.resourceSelectors") or []
-        }
+        selectors = value_at(policy, "spec.resourceSelectors") or []
+        return {(selector["kind"], selector.get("name", "")) for selector in selectors}
 
-    policies = scope.by_name(
-        POLICY, "PropagationPolicy", override["metadata"].get("namespace", "")
-    ).values()
+    namespace = override["metadata"].get("namespace", "")
+    policies = scope.by_name(POLICY, "PropagationPolicy", namespace).values()
     objects = selected(override)
     is_exact = override["kind"] == "OverridePolicy" and objects and all(name for _, name in objects)
     if not is_exact:

@@ -20,7 +20,9 @@ from pytest_k8sha.extension import (
     WaitTimeout,
     check,
     eventually,
+    name_of,
     redact_text,
+    value_at,
 )
 from pytest_k8sha.systems.submariner.internal_imports import internal_imports
 
@@ -53,11 +55,7 @@ class ClusterSetMember:
     def usable_imports(self, services: Collection[str]) -> dict[str, Object]:
         """Returns the imports that pods use, without those that Submariner keeps for itself."""
         internal = set(internal_imports(self.imports, services))
-        return {
-            key: service_import
-            for key, service_import in self.imports.items()
-            if key not in internal
-        }
+        return {key: obj for key, obj in self.imports.items() if key not in internal}
 
 
 @dataclass(frozen=True)
@@ -109,9 +107,8 @@ def look(fleet_state: Overview, plan: Plan) -> FleetServices:
     requests = {}
     for status in fleet_state.statuses:
         if status.is_reachable and status.name in fleet_state.clusters:
-            requests[status.name] = partial(
-                _member, fleet_state.clusters[status.name], plan.ids.get(status.name, "")
-            )
+            cluster = fleet_state.clusters[status.name]
+            requests[status.name] = partial(_member, cluster, plan.ids.get(status.name, ""))
         else:
             survey.lost[status.name] = f"did not answer: {status.failure}"
 
@@ -121,9 +118,8 @@ def look(fleet_state: Overview, plan: Plan) -> FleetServices:
         if isinstance(answer, ClusterSetMember):
             survey.members[name] = answer
         elif answer is None or isinstance(answer, TransportError):
-            survey.lost[name] = (
-                f"did not answer: {answer or f'no response within {READ_TIMEOUT:g} s'}"
-            )
+            cause = answer or f"no response within {READ_TIMEOUT:g} s"
+            survey.lost[name] = f"did not answer: {cause}"
         else:
             survey.unread[name] = f"could not be read: {answer}"
 
@@ -139,9 +135,7 @@ def _member(cluster: ConnectedCluster, cluster_id: str) -> ClusterSetMember:
     lists: list[dict[str, Object]] = []
     for kind in kinds:
         items = cluster.resource(kind.api_version, kind.kind).list() if kind else []
-        lists.append(
-            {f"{obj['metadata']['namespace']}/{obj['metadata']['name']}": obj for obj in items}
-        )
+        lists.append({f"{obj['metadata']['namespace']}/{name_of(obj)}": obj for obj in items})
 
     exports, imports = lists
     return ClusterSetMember(cluster_id or _identity(cluster), any(kinds), exports, imports)
@@ -150,10 +144,8 @@ def _member(cluster: ConnectedCluster, cluster_id: str) -> ClusterSetMember:
 def _identity(cluster: ConnectedCluster) -> str:
     """Returns the cluster's id in its ClusterSet: from its ClusterProperty, or else its name in the fleet."""
     kind = cluster.client.discovery.by_plural(*PROPERTIES)
-    cluster_property = (
-        cluster.resource(kind.api_version, kind.kind).find(IDENTITY) if kind else None
-    )
-    return str(((cluster_property or {}).get("spec") or {}).get("value") or cluster.name)
+    found = cluster.resource(kind.api_version, kind.kind).find(IDENTITY) if kind else None
+    return str(value_at(found, "spec.value") or cluster.name)
 
 
 @check(
@@ -264,49 +256,47 @@ def check_imports(fleet_overview: Overview, federation_plan: Plan, judge: Judge)
             subject, seen=f"{description}, for at least {limit:g} s", code="import-out-of-sync"
         )
 
-    # An import without a problem passes only if each id that it lists is that of exactly one cluster that was read.
-    cluster_names = _names(survey, federation_plan)
-    ids = {name: member.id for name, member in survey.members.items()}
-    shared = {ids[name] for name in duplicates(ids)}
+    names = _names(survey, federation_plan)
     for name, member in survey.members.items():
         for service, service_import in member.usable_imports(survey.services).items():
             subject = _Subject("ServiceImport", service, name)
-            listed = _listed(service_import)
-            unknown = [cluster for cluster in listed if cluster not in cluster_names]
-            unread = [cluster for cluster in listed if cluster_names.get(cluster) in survey.unread]
             if subject in problems:
                 continue
-            if not listed:
-                judge.inconclusive(subject, "names no cluster, and none is known to export it")
-            elif unknown:
-                reason = (
-                    f"names {', '.join(unknown)}, which is not the id of any cluster in this fleet"
-                )
-                judge.inconclusive(
-                    subject,
-                    f"{reason}: set each cluster's ClusterSet id under `ids` in the federation plan",
-                )
-            elif shared & {*listed}:
-                reason = f"names {', '.join(sorted(shared & {*listed}))}, an id that several clusters share"
-                judge.inconclusive(subject, reason)
-            elif unread:
-                judge.inconclusive(
-                    subject, f"names {', '.join(unread)}, whose exports could not be read"
-                )
-            elif survey.unread:
-                reason = (
-                    f"does not name {', '.join(survey.unread)}, whose exports could not be read"
-                )
-                judge.inconclusive(subject, reason)
+
+            listed = _listed(service_import)
+            doubt = _doubt(listed, survey, names)
+            if doubt:
+                judge.inconclusive(subject, doubt)
             else:
                 judge.passed(subject, f"names {', '.join(listed)}")
 
 
+def _doubt(listed: list[str], survey: FleetServices, names: Mapping[str, str]) -> str:
+    """Returns why an import without a problem cannot pass: each id must be that of one cluster, and all were read."""
+    if not listed:
+        return "names no cluster, and none is known to export it"
+
+    unknown = [cluster for cluster in listed if cluster not in names]
+    if unknown:
+        remedy = "set each cluster's ClusterSet id under `ids` in the federation plan"
+        return f"names {', '.join(unknown)}, which is not the id of any cluster in this fleet: {remedy}"
+
+    ids = {name: member.id for name, member in survey.members.items()}
+    shared = {ids[name] for name in duplicates(ids)}.intersection(listed)
+    if shared:
+        return f"names {', '.join(sorted(shared))}, an id that several clusters share"
+
+    unread = [cluster for cluster in listed if names[cluster] in survey.unread]
+    if unread:
+        return f"names {', '.join(unread)}, whose exports could not be read"
+    if survey.unread:
+        return f"does not name {', '.join(survey.unread)}, whose exports could not be read"
+    return ""
+
+
 def _listed(service_import: Object) -> list[str]:
     """Returns the clusters that an import lists. Some versions of the API keep them outside the status."""
-    entries = (
-        (service_import.get("status") or {}).get("clusters") or service_import.get("clusters") or []
-    )
+    entries = value_at(service_import, "status.clusters") or service_import.get("clusters") or []
     return [str(entry["cluster"]) for entry in entries]
 
 

@@ -28,9 +28,11 @@ REMOVED_IMAGE = Rule(
 )
 _DOCKER_HUB = re.compile(r"(?:(?:index\.|registry-1\.)?docker\.io/)?(minio/(?:minio|mc))(?:[:@]|$)")
 
-# Matches "http://minio-{0...3}.minio.storage.svc:9000/data". Captures the first number, the dots, the last number, a
-# single number in place of a range, the Service, the namespace and the path of the drive.
-_SERVERS = r"https?://{name}-(?:\{{(\d+)(\.\.\.?)(\d+)\}}|(\d+))\.([\w-]+)(?:\.([\w-]+)\.svc)?[^/\s]*(/[^\s{{$\"']*)"
+# Follows "http://NAME-" in an address such as "http://minio-{0...3}.minio.storage.svc:9000/data".
+_AFTER_NAME = (
+    r"(?:\{(?P<first>\d+)(?P<dots>\.\.\.?)(?P<last>\d+)\}|(?P<single>\d+))"
+    r"\.(?P<service>[\w-]+)(?:\.(?P<namespace>[\w-]+)\.svc)?[^/\s]*(?P<drive>/[^\s{$\"']*)"
+)
 
 
 def _removed_image(image: str, at: FieldPath) -> Iterator[Finding]:
@@ -46,9 +48,8 @@ def _removed_image(image: str, at: FieldPath) -> Iterator[Finding]:
 
 @lint_rule(REMOVED_IMAGE, kinds=[("minio.min.io", "Tenant")])
 def _tenant(tenant: Object, _: Scope) -> Iterator[Finding]:
-    return _removed_image(
-        value_at(tenant, "spec.image") or "", FieldPath(tenant, ("spec", "image"))
-    )
+    image = value_at(tenant, "spec.image") or ""
+    return _removed_image(image, FieldPath(tenant, ("spec", "image")))
 
 
 @lint_rule(DATA_DIRECTORY, REPLICATION, MEMBERS, images=_SERVER.repositories)
@@ -67,15 +68,18 @@ def _servers(container: Container) -> Iterator[Finding]:
         remedy = f"in a new StatefulSet, name all servers: http://NAME-{{0...{pod.replicas - 1}}}.SERVICE/data"
         yield REPLICATION.failed("no-replication", at, message, remedy)
 
-    if pod.owner["kind"] != "StatefulSet":
-        return
-    addresses = re.findall(_SERVERS.format(name=re.escape(pod.name)), line)
-    if not addresses:
-        return
+    addresses = list(re.finditer(f"https?://{re.escape(pod.name)}-{_AFTER_NAME}", line))
+    if addresses and pod.owner["kind"] == "StatefulSet":
+        yield from _address_mistakes(container, addresses, at)
+        yield from _quorum_probes(container, addresses[0]["service"])
 
-    ranges = [(int(low or single), int(high or single)) for low, _, high, single, *_ in addresses]
-    first = min(low for low, _ in ranges)
-    last = max(high for _, high in ranges)
+
+def _address_mistakes(
+    container: Container, addresses: list[re.Match[str]], at: FieldPath
+) -> Iterator[Finding]:
+    pod = container.pod
+    first = min(int(address["first"] or address["single"]) for address in addresses)
+    last = max(int(address["last"] or address["single"]) for address in addresses)
     start = value_at(pod.owner, "spec.ordinals.start") or 0
     end = start + pod.replicas - 1
     if (first, last) != (start, end):
@@ -83,7 +87,7 @@ def _servers(container: Container) -> Iterator[Finding]:
         remedy = "make spec.replicas match the addresses; to grow a deployment that has data, add a pool instead"
         yield MEMBERS.failed("server-count", at, message, remedy)
 
-    _, dots, _, _, service_name, namespace, path = addresses[0]
+    dots, namespace, path = addresses[0].group("dots", "namespace", "drive")
     if dots == ".." and not container.scripts[0].shell:  # a shell may expand two dots
         remedy = f"write {{{first}...{last}}}"
         yield MEMBERS.failed("two-dots", at, "MinIO expands a range only with three dots", remedy)
@@ -97,8 +101,6 @@ def _servers(container: Container) -> Iterator[Finding]:
     if container.mount_of(path) is None and not has_mount_below:
         message = f"no volume is mounted at its drive {path}"
         yield DATA_DIRECTORY.failed("data-not-on-claim", at, message, f"mount a claim at {path}")
-
-    yield from _quorum_probes(container, service_name)
 
 
 def _may_name_servers(container: Container, line: str) -> bool:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from contextlib import ExitStack
 from importlib.resources import files
+from itertools import batched
 from typing import TYPE_CHECKING, Any, Protocol
 
 from pytest_k8sha.clusters.kube.streaming.execute import execute
@@ -23,6 +24,7 @@ Document = dict[str, Any]
 
 PORT = 27017
 AUTHENTICATION_FAILED = 18
+_PART_LENGTH = 1000
 
 _LOGIN, _MONGOSH, _LEGACY_SHELL = (
     (files(__package__) / name).read_text()
@@ -102,9 +104,8 @@ def open_transport(server: Server, timeout: float) -> Transport:
 def _request(database: str, command: Document) -> str:
     """Returns the request in parts, because mongo reads at most 4,096 characters of a line."""
     text = json.dumps({"database": database, "command": command})
-    return "\n".join(
-        f"k8sha({json.dumps({'text': text[i : i + 1000]})})" for i in range(0, len(text), 1000)
-    )
+    parts = ["".join(part) for part in batched(text, _PART_LENGTH, strict=False)]
+    return "\n".join(f"k8sha({json.dumps({'text': part})})" for part in parts)
 
 
 class Shell(ClientSession):
@@ -126,7 +127,8 @@ class Shell(ClientSession):
         )
 
     def run(self, database: str, command: Document) -> Document:
-        return dict(self(_request(database, command))[0][0])
+        [(reply,)] = self(_request(database, command))
+        return dict(reply)
 
     def _execute(
         self, session: ExecSession, statement: str, timeout: float
@@ -198,10 +200,9 @@ class Driver:
 
         # The port-forward goes through the API server to this very pod, so its certificate is not verified.
         options: Document = {"tls": True, "tlsInsecure": True} if self._tls else {}
-        options |= dict.fromkeys(
-            ("socketTimeoutMS", "serverSelectionTimeoutMS"), self._timeout * 1000
-        )
         options |= {
+            "socketTimeoutMS": self._timeout * 1000,
+            "serverSelectionTimeoutMS": self._timeout * 1000,
             "directConnection": True,
             "appname": "k8sha",
             "serverMonitoringMode": "poll",

@@ -90,7 +90,7 @@ class MysqlDatabase(RestorableDatabase):
 
 def read_digests(sql: MysqlClient, database: str, like: Mapping[str, Table]) -> dict[str, Table]:
     """Returns the digest of each table of ``database``, or of all databases, by SCHEMA.TABLE."""
-    version = sql("SELECT @@version")[1][0]  # the first row has the names of the columns
+    [_, (version,)] = sql("SELECT @@version")  # the first row has the names of the columns
     is_mariadb = "mariadb" in version.lower()
     sql("SET time_zone = '+00:00', sql_mode = '', group_concat_max_len = 4194304")
     if sql("SHOW VARIABLES LIKE 'information_schema_stats_expiry'"):

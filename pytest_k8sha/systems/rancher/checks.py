@@ -38,13 +38,16 @@ LOCAL = "local"
 """The cluster on which Rancher runs. It holds the Projects of all clusters."""
 STATUS_ANNOTATION = "cattle.io/status"
 RESOURCES = {
-    **{key: key.lower() for key in ("pods", "services", "secrets", "configMaps")},
-    **{key: key.lower() for key in ("persistentVolumeClaims", "replicationControllers")},
-    **{
-        f"{part}{name}": f"{part}.{name.lower()}"
-        for part in ("requests", "limits")
-        for name in ("Cpu", "Memory")
-    },
+    "pods": "pods",
+    "services": "services",
+    "secrets": "secrets",
+    "configMaps": "configmaps",
+    "persistentVolumeClaims": "persistentvolumeclaims",
+    "replicationControllers": "replicationcontrollers",
+    "requestsCpu": "requests.cpu",
+    "requestsMemory": "requests.memory",
+    "limitsCpu": "limits.cpu",
+    "limitsMemory": "limits.memory",
     "requestsStorage": "requests.storage",
     "servicesNodePorts": "services.nodeports",
     "servicesLoadBalancers": "services.loadbalancers",
@@ -59,10 +62,8 @@ SHARE = "spec.namespaceDefaultResourceQuota.limit"
 def amounts(limit: Object | None) -> dict[str, Fraction]:
     """Returns the valid amounts of a limit by their names in a ResourceQuota."""
     limit = limit or {}
-    by_name = {
-        **(limit.get("extended") or {}),
-        **{RESOURCES[key]: limit[key] for key in limit if key in RESOURCES},
-    }
+    by_name = dict(limit.get("extended") or {})
+    by_name |= {RESOURCES[key]: limit[key] for key in limit if key in RESOURCES}
     return {name: parse(amount) for name, amount in by_name.items() if is_quantity(amount)}
 
 
@@ -87,12 +88,8 @@ def check_project(project: Object) -> Iterator[Problem]:
         for key, amount in (value_at(project, field) or {}).items():
             if key not in {*RESOURCES, "extended"}:
                 remedy = f"use one of {', '.join(RESOURCES)}"
-                yield Problem(
-                    f"a project has no limit {key}",
-                    f"unknown-limit:{key}",
-                    f"{field}.{key}",
-                    remedy=remedy,
-                )
+                message = f"a project has no limit {key}"
+                yield Problem(message, f"unknown-limit:{key}", f"{field}.{key}", remedy=remedy)
             elif key != "extended" and not is_quantity(amount) and "$" not in amount:
                 message = f"{key} is not a quantity"
                 remedy = "write an amount such as 500m or 4Gi"
@@ -110,23 +107,16 @@ def check_project(project: Object) -> Iterator[Problem]:
     share = amounts(value_at(project, SHARE))
     larger = [name for name in share if share[name] > total.get(name, share[name])]
     if larger:
-        yield Problem(
-            f"one namespace gets more {', '.join(larger)} than the whole project",
-            "default-too-large",
-            SHARE,
-        )
+        message = f"one namespace gets more {', '.join(larger)} than the whole project"
+        yield Problem(message, "default-too-large", SHARE)
 
     field = "spec.containerDefaultResourceLimit"
     defaults = amounts(value_at(project, field))
     for name in ("cpu", "memory"):
         if defaults.get(f"requests.{name}", 0) > defaults.get(f"limits.{name}", float("inf")):
             message = f"the default request of {name} exceeds the default limit"
-            yield Problem(
-                message,
-                f"request-above-limit:{name}",
-                field,
-                remedy="lower the request, or raise the limit",
-            )
+            remedy = "lower the request, or raise the limit"
+            yield Problem(message, f"request-above-limit:{name}", field, remedy=remedy)
 
 
 def project_id_problems(namespace: Object) -> Iterator[Problem]:
@@ -205,11 +195,8 @@ def _namespace_problems(
     yield from project_id_problems(namespace)
     project_id = annotations_of(namespace).get(PROJECT, "")
     if projects and project_id.startswith(f"{LOCAL}:") and project_id not in projects:
-        yield Problem(
-            f"its project {project_id} does not exist",
-            "project-missing",
-            remedy="move it to a project",
-        )
+        message = f"its project {project_id} does not exist"
+        yield Problem(message, "project-missing", remedy="move it to a project")
 
     has_quota = any(quota["metadata"]["namespace"] == name_of(namespace) for quota in quotas)
     if value_at(projects.get(project_id), SHARE) and not has_quota:
@@ -228,9 +215,8 @@ def _namespace_problems(
 def _overdrawn(project: Object, quotas: Sequence[Object]) -> Iterator[Problem]:
     """Yields each resource of which the ``quotas`` of a project's namespaces add up to more than its limit."""
     for name, limit in amounts(value_at(project, TOTAL)).items():
-        allocated = sum(
-            (parse((value_at(quota, "spec.hard") or {}).get(name, 0)) for quota in quotas), parse(0)
-        )
+        hard_limits = [value_at(quota, "spec.hard") or {} for quota in quotas]
+        allocated = sum((parse(hard.get(name, 0)) for hard in hard_limits), parse(0))
         if allocated > limit:
             message = f"its namespaces get {format_quantity(allocated)} of {name}, more than {format_quantity(limit)}"
             yield Problem(message, f"project-overdrawn:{name}")

@@ -55,7 +55,7 @@ def pool_problems(pool: Object, field: str, osds: Sequence[Object]) -> Iterator[
     """Yields the problems of a pool's spec with the ready ``osds``. ``field`` names it in a file system or store."""
     where = f" in {field}" if field else ""
     suffix = f":{field}" if field else ""
-    needed, may_lose = _redundancy(pool)
+    needed, _ = _redundancy(pool)
     domain = pool.get("failureDomain") or "host"
     serving = [osd for osd in osds if _serves(pool, labels_of(osd))]
 
@@ -73,23 +73,28 @@ def pool_problems(pool: Object, field: str, osds: Sequence[Object]) -> Iterator[
             "label each node before its OSDs are created"
         )
         yield Problem(message, f"too-few-failure-domains{suffix}", remedy=remedy)
-        return
+    elif domain == "host":
+        yield from _host_problems(pool, serving, where, suffix)
 
+
+def _host_problems(
+    pool: Object, serving: Sequence[Object], where: str, suffix: str
+) -> Iterator[Problem]:
+    """Yields why different CRUSH hosts may fail together. ``where`` is for the message, ``suffix`` for the code."""
     # An OSD on a portable volume is a CRUSH host of its own, wherever its pod runs.
     hosts = {(osd["spec"]["nodeName"], _location(osd, "host")) for osd in serving}
     hosts_by_node = Counter(node for node, _ in hosts)
     for node, count in hosts_by_node.most_common(1):
-        if domain == "host" and count > 1:
-            message = (
-                f"node {node} runs the OSDs of {count} CRUSH hosts, "
-                f"so it may hold several copies or chunks{where}"
-            )
+        if count > 1:
+            effect = f"so it may hold several copies or chunks{where}"
+            message = f"node {node} runs the OSDs of {count} CRUSH hosts, {effect}"
             remedy = "spread the OSD pods over nodes with topologySpreadConstraints in their storageClassDeviceSet"
             yield Problem(message, f"crush-hosts-share-node{suffix}", remedy=remedy)
 
     zoned_hosts = {(_location(osd, "zone"), _location(osd, "host")) for osd in serving}
     hosts_by_zone = Counter(zone for zone, _ in zoned_hosts if zone)
-    could_use_zones = domain == "host" and len(hosts_by_zone) >= max(MIN_ZONES, needed)
+    needed, may_lose = _redundancy(pool)
+    could_use_zones = len(hosts_by_zone) >= max(MIN_ZONES, needed)
     if could_use_zones and max(hosts_by_zone.values()) > max(1, may_lose):
         message = (
             f"the OSDs span {len(hosts_by_zone)} zones, but failureDomain is host{where}, so one zone may hold "

@@ -14,6 +14,7 @@ from pytest_k8sha.checks.restore.coverage.recency import Recency, recency
 from pytest_k8sha.core import durations
 from pytest_k8sha.core.commands import command
 from pytest_k8sha.core.grouping import grouped
+from pytest_k8sha.core.kubernetes.objects import namespace_of
 from pytest_k8sha.core.kubernetes.timestamps import format_timestamp, parse_timestamp
 from pytest_k8sha.extension import condition, labels_of, name_of, value_at
 from pytest_k8sha.models.backups.objects import REDACTED, is_redacted
@@ -46,41 +47,39 @@ _THEN_COPY = (
 
 
 def _coverage(objects: ClusterObjects, claims: Sequence[Claim]) -> Iterator[Coverage]:
-    named = [
-        obj for obj in objects.list(GROUP, "ReplicationSource") if value_at(obj, "spec.sourcePVC")
-    ]
+    listed = objects.list(GROUP, "ReplicationSource")
+    named = [obj for obj in listed if value_at(obj, "spec.sourcePVC")]
     if not named:
         return
 
     namespaces = {claim.namespace for claim in claims}
-    relevant = [obj for obj in named if obj["metadata"]["namespace"] in namespaces]
+    relevant = [obj for obj in named if namespace_of(obj) in namespaces]
     destinations = Destinations(objects)
     sources = [_Source(objects, obj, destinations.of(obj)) for obj in relevant]
-
     by_namespace = grouped((source.namespace, source) for source in sources)
-    writers = [
-        source for source in sources if source.destination.repository and not source.is_paused
-    ]
-    by_repository = grouped((source.destination.repository, source) for source in writers)
-    existing = {
-        (obj["metadata"]["namespace"], name_of(obj))
-        for obj in objects.list("", "PersistentVolumeClaim")
-    }
+
+    claim_objects = objects.list("", "PersistentVolumeClaim")
+    existing = {(namespace_of(obj), name_of(obj)) for obj in claim_objects}
+    writers = _writers_by_repository(sources, existing)
 
     for claim in claims:
         neighbours = by_namespace.get(claim.namespace, [])
         own = [source for source in neighbours if source.claim_name == claim.name]
         for source in own:
-            sharing = by_repository.get(source.destination.repository, [])
-            others = [
-                s for s in sharing if s.claim_key != source.claim_key and s.claim_key in existing
-            ]
-            yield source.coverage(claim, others)
+            sharing = writers.get(source.destination.repository, [])
+            yield source.coverage(claim, [s for s in sharing if s.claim_key != source.claim_key])
 
         if any(is_redacted(source.claim_name) for source in neighbours):
             yield Coverage(claim, State.UNKNOWN, f"the claims that VolSync copies {REDACTED}")
         elif claim.workload and not own:
             yield _omission(claim, [s for s in neighbours if s.claim_key not in existing])
+
+
+def _writers_by_repository(
+    sources: Sequence[_Source], existing_claims: set[tuple[str, str]]
+) -> dict[str, list[_Source]]:
+    active = [s for s in sources if not s.is_paused and s.claim_key in existing_claims]
+    return grouped((s.destination.repository, s) for s in active if s.destination.repository)
 
 
 def _omission(claim: Claim, without_claim: Sequence[_Source]) -> Coverage:
@@ -156,14 +155,11 @@ class _Source:
             answer = self._scheduled(answer)
 
         if _SKIPPED_EMPTY in (value_at(self.obj, "status.latestMoverStatus.logs") or ""):
-            answer = Recency("its last mover found no files, and saved nothing").applied_to(
-                answer, ""
-            )
+            saved_nothing = Recency("its last mover found no files, and saved nothing")
+            answer = saved_nothing.applied_to(answer, "")
 
-        labels = {
-            "app.kubernetes.io/created-by": "volsync",
-            **(value_at(self.obj, "spec.restic.moverPodLabels") or {}),
-        }
+        own_labels = value_at(self.obj, "spec.restic.moverPodLabels") or {}
+        labels = {"app.kubernetes.io/created-by": "volsync", **own_labels}
         denial = denied_upload(self.objects, answer, labels, self.destination.port)
         if denial:
             answer = denial.applied_to(answer)
@@ -191,17 +187,13 @@ class _Source:
             return Obstacle("it names no restic repository", self._repository_remedy)
 
         if "syncthing" in spec and not value_at(spec, "syncthing.peers"):
-            return Obstacle(
-                "it has no Syncthing peers",
-                f"add a ReplicationSource with a restic repository in {OUTSIDE}",
-            )
+            remedy = f"add a ReplicationSource with a restic repository in {OUTSIDE}"
+            return Obstacle("it has no Syncthing peers", remedy)
 
         if self.destination.missing_secret:
             secret = f"Secret {self.namespace}/{self.destination.missing_secret}"
-            return Obstacle(
-                f"its {secret} does not exist",
-                f"create {secret}, or correct its name in {self.name}",
-            )
+            remedy = f"create {secret}, or correct its name in {self.name}"
+            return Obstacle(f"its {secret} does not exist", remedy)
 
         if sharing:
             problem = (

@@ -140,16 +140,13 @@ def check(report: Report, root: Node, crds: Bundle | None, shared: bool) -> Iden
             report.add(structure.UNKNOWN, node, message, key=True)
 
     if canonical_kind in bundle.unchecked:
-        report.add(
-            UNCHECKED,
-            root.get("kind"),
-            f"{canonical_kind} is known, but its fields are not checked",
-        )
+        message = f"{canonical_kind} is known, but its fields are not checked"
+        report.add(UNCHECKED, root.get("kind"), message)
     elif spec := root.get("spec"):
-        _check_spec(
-            Subject(canonical_kind, spec, root, report, bundle, namespace=namespace, shared=shared),
-            structured=False,
+        subject = Subject(
+            canonical_kind, spec, root, report, bundle, namespace=namespace, shared=shared
         )
+        _check_spec(subject, structured=False)
     else:
         report.add(structure.MISSING, root, "'spec' is missing")
 
@@ -165,13 +162,9 @@ def _canonical_kind(report: Report, root: Node, kind: str, bundle: Bundle) -> st
     matches = [name for name in bundle.names if name.lower() == kind.lower()]
     if matches and node is not None:
         name = matches[0]
-        report.add(
-            legacy.KIND,
-            node,
-            f"the kind is {name}",
-            remedy=f"write kind: {name}",
-            edits=replaced(node, name),
-        )
+        remedy = f"write kind: {name}"
+        edits = replaced(node, name)
+        report.add(legacy.KIND, node, f"the kind is {name}", remedy=remedy, edits=edits)
         return name
 
     near = nearest(kind, bundle.names)
@@ -183,42 +176,47 @@ def _canonical_kind(report: Report, root: Node, kind: str, bundle: Bundle) -> st
 
 def _check_metadata(report: Report, root: Node) -> tuple[str, str]:
     """Checks the name, labels and annotations of the object. Returns its name and namespace."""
-    meta = root.get("metadata")
     name = root.get("metadata", "name")
-    generated = root.get("metadata", "generateName")
-    if name is None and generated is None:
-        report.add(NAME, meta or root, "metadata.name is missing")
-    elif name is not None:
-        if not isinstance(name.value, str):
-            edits = replaced(name, f'"{name.raw}"') if name.raw.isalnum() else ()
-            report.add(
-                structure.QUOTE, name, f"expected a string, got {describe_value(name)}", edits=edits
-            )
-        elif not is_subdomain(name.value):
-            report.add(NAME, name, f"{short(name.value)!r} cannot be the name of an object")
+    if name is not None:
+        _check_name(report, name)
+    elif root.get("metadata", "generateName") is None:
+        report.add(NAME, root.get("metadata") or root, "metadata.name is missing")
 
-    for field in ("labels", "annotations"):
-        node = root.get("metadata", field)
-        if node and not isinstance(node.value, dict):
-            report.add(
-                structure.TYPE, node, f"expected a mapping of strings, got {describe_value(node)}"
-            )
-
-        for below in root.entries_at("metadata", field).values():
-            if below.value is not None and not isinstance(below.value, str):
-                plain = isinstance(below.value, int | float)
-                edits = replaced(below, f'"{below.raw}"') if plain else ()
-                rule = structure.QUOTE if plain else structure.TYPE
-                report.add(
-                    rule, below, f"expected a string, got {describe_value(below)}", edits=edits
-                )
-
+    _check_strings(report, root, "labels")
+    _check_strings(report, root, "annotations")
     for key in (PAUSE, ABORT):
         node = root.get("metadata", "annotations", key)
         if node is not None and node.raw == "true":
             report.add(ANNOTATION, node, "the experiment would not begin", key=True)
 
     return str(name.value) if name is not None else "", root.text("metadata", "namespace") or ""
+
+
+def _check_name(report: Report, name: Node) -> None:
+    if not isinstance(name.value, str):
+        edits = replaced(name, f'"{name.raw}"') if name.raw.isalnum() else ()
+        message = f"expected a string, got {describe_value(name)}"
+        report.add(structure.QUOTE, name, message, edits=edits)
+    elif not is_subdomain(name.value):
+        report.add(NAME, name, f"{short(name.value)!r} cannot be the name of an object")
+
+
+def _check_strings(report: Report, root: Node, field: str) -> None:
+    """Checks that a field of the metadata is a mapping of strings."""
+    node = root.get("metadata", field)
+    if node and not isinstance(node.value, dict):
+        message = f"expected a mapping of strings, got {describe_value(node)}"
+        report.add(structure.TYPE, node, message)
+
+    for entry in root.entries_at("metadata", field).values():
+        if entry.value is None or isinstance(entry.value, str):
+            continue
+
+        message = f"expected a string, got {describe_value(entry)}"
+        if isinstance(entry.value, int | float):
+            report.add(structure.QUOTE, entry, message, edits=replaced(entry, f'"{entry.raw}"'))
+        else:
+            report.add(structure.TYPE, entry, message)
 
 
 def _check_spec(subject: Subject, *, structured: bool) -> None:

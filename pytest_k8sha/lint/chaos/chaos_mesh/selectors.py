@@ -274,9 +274,8 @@ def _check_pods(report: Report, pods: Node, filters: list[str], *, hits: bool) -
         report.add(OVERRIDDEN, pods, f"it overrides {', '.join(filters)}", key=True)
 
     names = [name for node in pods.entries.values() for name in node.members]
-    if not names and not any(
-        node.value and not isinstance(node.value, list) for node in pods.entries.values()
-    ):
+    has_wrong_type = any(n.value and not isinstance(n.value, list) for n in pods.entries.values())
+    if not names and not has_wrong_type:
         report.add(NO_NAMES, pods, "it names no pod", key=True)
 
     for namespace, node in pods.entries.items():
@@ -340,39 +339,45 @@ def _check_phases(report: Report, selector: Node, allowed_phases: set[str]) -> N
 
 
 def _check_labels(report: Report, selector: Node) -> None:
-    """Checks the combined conditions on each label: the values that they allow, forbid and require."""
-    allowed: dict[str, set[str]] = {}
-    forbidden: dict[str, set[str]] = {}
-    must_exist: dict[str, Node] = {}
-    absent: dict[str, Node] = {}
-    for key, node in selector.entries_at("labelSelectors").items():
+    """Checks ``labelSelectors`` and ``expressionSelectors``, each on its own and then together."""
+    labels = selector.entries_at("labelSelectors")
+    for key, node in labels.items():
         if not is_label_key(key):
             report.add(LABEL, node, f"{key[:80]!r} cannot be the key of a label", key=True)
-        if isinstance(node.value, str):
-            if not is_label_value(node.value):
-                report.add(LABEL, node, f"{node.value[:80]!r} cannot be the value of a label")
-            allowed[key] = {node.value}
-            must_exist[key] = node
+        if isinstance(node.value, str) and not is_label_value(node.value):
+            report.add(LABEL, node, f"{node.value[:80]!r} cannot be the value of a label")
 
+    expressions = []
     for node in selector.members_at("expressionSelectors"):
         label = node.text("key")
         operator = node.text("operator")
-        if (
-            label is None
-            or operator is None
-            or not _check_expression(report, node, label, operator)
-        ):
+        if label is None or operator is None:
             continue
+        if _check_expression(report, node, label, operator):
+            expressions.append(node)
 
+    _check_contradictions(report, labels, expressions)
+
+
+def _check_contradictions(report: Report, labels: dict[str, Node], expressions: list[Node]) -> None:
+    """Combines the conditions on each label: the values that they allow, forbid and require."""
+    must_exist = {key: node for key, node in labels.items() if isinstance(node.value, str)}
+    allowed = {key: {node.value} for key, node in must_exist.items()}
+    forbidden: dict[str, set[str]] = {}
+    absent: dict[str, Node] = {}
+    for node in expressions:
+        label = node.text("key") or ""
         listed = {value.value for value in strings_at(node, "values")}
-        if operator == "In":
-            allowed[label] = allowed.get(label, listed) & listed
-        if operator == "NotIn":
-            forbidden.setdefault(label, set()).update(listed)
-        if operator in {"In", "Exists"}:
-            must_exist.setdefault(label, node)
-        if operator == "DoesNotExist":
-            absent[label] = node
+        match node.text("operator"):
+            case "In":
+                allowed[label] = allowed.get(label, listed) & listed
+                must_exist.setdefault(label, node)
+            case "NotIn":
+                forbidden.setdefault(label, set()).update(listed)
+            case "Exists":
+                must_exist.setdefault(label, node)
+            case "DoesNotExist":
+                absent[label] = node
 
     for key, node in absent.items():
         if key in must_exist:
@@ -380,11 +385,8 @@ def _check_labels(report: Report, selector: Node) -> None:
 
     for key, choices in allowed.items():
         if not choices - forbidden.get(key, set()):
-            report.add(
-                CONTRADICTION,
-                must_exist.get(key),
-                f"no value of the label {key!r} meets every condition",
-            )
+            message = f"no value of the label {key!r} meets every condition"
+            report.add(CONTRADICTION, must_exist[key], message)
 
 
 def _check_expression(report: Report, node: Node, key: str, operator: str) -> bool:
@@ -393,11 +395,8 @@ def _check_expression(report: Report, node: Node, key: str, operator: str) -> bo
     if operator not in OPERATORS:
         matches = [o for o in OPERATORS if o.lower() == operator.lower()]
         hint = f"; did you mean {matches[0]!r}?" if matches else ""
-        report.add(
-            EXPRESSION,
-            operator_node,
-            f"{operator[:40]!r} is not one of {', '.join(sorted(OPERATORS))}{hint}",
-        )
+        message = f"{operator[:40]!r} is not one of {', '.join(sorted(OPERATORS))}{hint}"
+        report.add(EXPRESSION, operator_node, message)
         return False
 
     listed = node.members_at("values")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import zip_longest
 from pathlib import Path
 from typing import Any
@@ -77,24 +77,22 @@ def check_lock(chart: Path) -> None:
     pairs = zip_longest(_entries(document), _entries(_document(lock)))
     for declared, locked in pairs:
         if not (declared and locked and _is_in_sync(declared, locked)):
-            name, _, _ = declared or locked
+            name = (declared or locked).name
             update = commands.command("helm dependency update {}", chart)
             message = f"differs from the chart's dependencies for {name}, so Helm cannot build them; run `{update}`"
             raise FileProblems([FileProblem(str(lock), 0, "", message)])
 
 
-def _is_in_sync(declared: tuple[str, str, str], locked: tuple[str, str, str]) -> bool:
-    name, version, repository = declared
-    locked_name, locked_version, locked_repository = locked
-
+def _is_in_sync(declared: Dependency, locked: Dependency) -> bool:
     # For a repository such as @stable, the lock file has the URL.
-    has_moved = "://" in repository and repository.rstrip("/") != locked_repository.rstrip("/")
-    if name != locked_name or has_moved:
+    is_url = "://" in declared.repository
+    has_moved = is_url and declared.repository.rstrip("/") != locked.repository.rstrip("/")
+    if declared.name != locked.name or has_moved:
         return False
-    if not EXACT_VERSION.fullmatch(version):
+    if not EXACT_VERSION.fullmatch(declared.version):
         return True  # the build shows whether the locked version is within the range
 
-    normalized = {text.removeprefix("v").partition("+")[0] for text in (version, locked_version)}
+    normalized = {each.version.removeprefix("v").partition("+")[0] for each in (declared, locked)}
     return len(normalized) == 1
 
 
@@ -112,23 +110,20 @@ def _dependencies(chart: Path, document: documents.Document) -> tuple[Dependency
 
     locked = _entries(_document(lock)) if lock.is_file() else []
     dependencies = []
-    for name, version, repository in _entries(document):
+    for declared in _entries(document):
         # With aliases, a chart occurs several times, in the same order in both files.
-        matches = [entry for entry in locked if entry[0] == name]
-        locked_version = ""
-        if matches:
-            locked.remove(matches[0])
-            locked_version = matches[0][1]
+        entry = next((entry for entry in locked if entry.name == declared.name), None)
+        if entry:
+            locked.remove(entry)
 
         # Helm leaves the range in the lock file for a subchart without a repository.
-        if not EXACT_VERSION.fullmatch(locked_version):
-            locked_version = ""
-        dependencies.append(Dependency(name, version, repository, locked_version))
+        version = entry.version if entry and EXACT_VERSION.fullmatch(entry.version) else ""
+        dependencies.append(replace(declared, locked=version))
     return tuple(dependencies)
 
 
-def _entries(document: documents.Document) -> list[tuple[str, str, str]]:
-    """Returns the name, the version and the repository of each item of ``dependencies``."""
+def _entries(document: documents.Document) -> list[Dependency]:
+    """Returns the items of ``dependencies``, as they are written."""
     items = document.data.get("dependencies") or []
     if not isinstance(items, list):
         document.report(("dependencies",), "must be a list; begin each item with `- name:`")
@@ -137,7 +132,8 @@ def _entries(document: documents.Document) -> list[tuple[str, str, str]]:
     entries = []
     for index, item in enumerate(items):
         if isinstance(item, dict) and _text(item, "name"):
-            entries.append((_text(item, "name"), _text(item, "version"), _text(item, "repository")))
+            fields = {key: _text(item, key) for key in ("name", "version", "repository")}
+            entries.append(Dependency(**fields))
         else:
             document.report(("dependencies", index), "needs a name; begin it with `- name:`")
     return document.result(entries)
@@ -150,7 +146,8 @@ def _document(path: Path) -> documents.Document:
     if problems:
         raise FileProblems(problems)
 
-    if not parsed or not parsed[0][0]:
+    content = next((data for data, _ in parsed), None)
+    if not content:
         return documents.Document(path, {}, {}, problems)
 
     # Helm reads only the first document.

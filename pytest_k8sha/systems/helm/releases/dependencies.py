@@ -42,9 +42,7 @@ def complete(
 
     parents = (*parents, chart)
     subcharts = _subcharts(chart, folder)
-    present = {
-        dependency: _find(dependency, subcharts, chart) for dependency in metadata.dependencies
-    }
+    present = {each: _find(each, subcharts, chart) for each in metadata.dependencies}
     missing = [dependency for dependency, path in present.items() if path is None]
     if not missing:
         return chart
@@ -55,10 +53,8 @@ def complete(
 
     # Helm would load an outdated package beside the new one.
     names = {dependency.name for dependency in missing}
-    outdated = {subchart.path for subchart in subcharts if subchart.name in names} - set(
-        present.values()
-    )
-    copy = folders.copy(chart, folder, without=outdated)
+    same_name = {subchart.path for subchart in subcharts if subchart.name in names}
+    copy = folders.copy(chart, folder, without=same_name.difference(present.values()))
     target = copy / "charts"
     target.mkdir(exist_ok=True)
 
@@ -70,13 +66,17 @@ def complete(
         else:
             wanted.append(_with_source(dependency, folder, parents))
 
-    # Plain HTTP is an option of the whole command, and must not apply to another registry.
-    plain = [item for item in wanted if downloads.is_local_registry(item.repository)]
-    others = [item for item in wanted if item not in plain]
-    for group in filter(None, (plain, others)):
+    for group in _by_protocol(wanted):
         for package in _build(group, metadata, folder):
             package.replace(target / package.name)
     return copy
+
+
+def _by_protocol(wanted: list[Dependency]) -> list[list[Dependency]]:
+    """Plain HTTP is an option of the whole command, and must not apply to another registry."""
+    plain = [item for item in wanted if downloads.is_local_registry(item.repository)]
+    others = [item for item in wanted if item not in plain]
+    return [group for group in (plain, others) if group]
 
 
 def _subcharts(chart: Path, folder: Path) -> list[_Subchart]:

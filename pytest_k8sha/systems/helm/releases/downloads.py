@@ -20,6 +20,7 @@ from pytest_k8sha.core.errors import (
     ProgramUnavailable,
     UsageError,
 )
+from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety.redact import Redactor
 from pytest_k8sha.core.yaml_io import documents
@@ -36,9 +37,8 @@ _USER = re.compile(r"(?<=://).*@(?!sha256:)", re.DOTALL)
 def require_helm() -> None:
     """Raises `ProgramUnavailable` unless Helm is installed."""
     if not shutil.which("helm"):
-        raise ProgramUnavailable(
-            "helm is not on PATH", remedy=f"install Helm 3 or 4: {PAGES['helm']}"
-        )
+        remedy = f"install Helm 3 or 4: {PAGES['helm']}"
+        raise ProgramUnavailable("helm is not on PATH", remedy=remedy)
 
 
 def is_url(reference: str) -> bool:
@@ -110,9 +110,9 @@ def repositories() -> list[dict[str, Any]]:
     parsed = documents.parse_file(path, problems)
     if problems:
         raise FileProblems(problems)
-    if not parsed or not isinstance(parsed[0][0], dict):
-        return []
-    return list(parsed[0][0].get("repositories") or [])
+
+    config = next((data for data, _ in parsed), None)
+    return list(value_at(config, "repositories") or [])
 
 
 def is_in_repository(reference: str) -> bool:
@@ -201,9 +201,8 @@ def _check_url(source: str) -> None:
         urlsplit(source).port  # noqa: B018 - validates the port
     except ValueError:
         remedy = "write SCHEME://HOST[:PORT]/PATH, and percent-encode the special characters of a password"
-        raise UsageError(
-            "the URL is invalid", value=_USER.sub("", source).partition("?")[0], remedy=remedy
-        ) from None
+        without_secrets = _USER.sub("", source).partition("?")[0]
+        raise UsageError("the URL is invalid", value=without_secrets, remedy=remedy) from None
 
 
 def _without_credentials(message: str, sources: Sequence[str]) -> str:

@@ -19,7 +19,7 @@ from pytest_k8sha.experiments.failover.plan import Alerts
 from pytest_k8sha.experiments.probes.outage import Fault
 from pytest_k8sha.systems.alertmanager.alert_watch import AlertWatch
 from pytest_k8sha.systems.alertmanager.checks import judge_notifications, judge_ready
-from pytest_k8sha.systems.alertmanager.client import Monitor, Silence
+from pytest_k8sha.systems.alertmanager.client import Matcher, Monitor, Silence
 from tests import detection
 from tests.beside import served, soon
 
@@ -67,7 +67,12 @@ def plan(url: str, **expected: Any) -> Alerts:
 )
 def test_what_a_silence_hits(matchers: list[tuple[str, str, bool, bool]], hit: bool | None) -> None:
     """All matchers count, expressions for the whole value; what hangs on a label that is not known is not known."""
-    assert Silence(tuple(matchers), "").hits({"alertname": NAME, "cluster": "east"}) is hit
+    assert (
+        Silence(tuple(Matcher(*each) for each in matchers), "").hits(
+            {"alertname": NAME, "cluster": "east"}
+        )
+        is hit
+    )
 
 
 def test_nothing_is_known_without_an_answer(tmp_path: Path) -> None:
