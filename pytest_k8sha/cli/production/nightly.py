@@ -174,7 +174,6 @@ def nightly(
     records, the index, the reports, a notification or the metrics could not be delivered.
     """
     from pytest_k8sha.core.catalogue.system_checks import built_in_ids
-    from pytest_k8sha.core.network import http_request
     from pytest_k8sha.core.notifications.delivery import index_line
     from pytest_k8sha.core.notifications.receivers import resolve
     from pytest_k8sha.core.notifications.safe_text import SafeText
@@ -199,10 +198,7 @@ def nightly(
             failures.receivers = ()  # the last shard reports it
 
         of_teams = team_receivers.read(notify_team)
-        if push:
-            http_request.checked(push)
-        if listen:
-            _check_listen_address(listen)
+        _check_addresses(push, listen)
 
         checks = select(selection, skip=options.split(skip))
         trials = _trials(records, stack) if checking else None
@@ -253,13 +249,7 @@ def nightly(
         outcome.level = fail_on
         outcome.errors = failures.errors
         recorded_run.warn_of_damage(outcome.model.digests)
-        with failures.collected():
-            _write_reports(outcome, folder, team_pages=team_pages)
-
-        # If --out cannot be written, the store must still get the reports.
-        if failures.errors and folder == out:
-            with failures.collected(), temporary.folder() as folder:
-                _write_reports(outcome, folder, team_pages=team_pages)
+        _write_reports(outcome, folder, failures, is_out=folder == out, team_pages=team_pages)
 
         store_index.end(outcome, built_in_ids())
         outcome.index_head = store_index.head
@@ -310,10 +300,15 @@ def nightly(
     sys.exit(1 if outcome.fails(fail_on) else 0)
 
 
-def _check_listen_address(address: str) -> None:
-    match = re.fullmatch(r"[^:]*:(\d+)", address)
-    if not match or int(match[1]) > 65535:
-        raise UsageError("--listen takes [HOST]:PORT", value=address, remedy="e.g. :9464")
+def _check_addresses(push: str | None, listen: str | None) -> None:
+    from pytest_k8sha.core.network import http_request
+
+    if push:
+        http_request.checked(push)
+    if listen:
+        match = re.fullmatch(r"[^:]*:(\d+)", listen)
+        if not match or int(match[1]) > 65535:
+            raise UsageError("--listen takes [HOST]:PORT", value=listen, remedy="e.g. :9464")
 
 
 def _trials(records: str, stack: ExitStack) -> Path | None:
@@ -399,10 +394,21 @@ def _copy_records(
     return folder, tonight.records(folder, dead)
 
 
-def _write_reports(outcome: NightOutcome, folder: Path, *, team_pages: bool) -> None:
-    outcome.write_reports(folder)
-    if team_pages:
-        outcome.write_team_pages(folder)
+def _write_reports(
+    outcome: NightOutcome, folder: Path, failures: Failures, *, is_out: bool, team_pages: bool
+) -> None:
+    def write(target: Path) -> None:
+        outcome.write_reports(target)
+        if team_pages:
+            outcome.write_team_pages(target)
+
+    with failures.collected():
+        write(folder)
+
+    # If --out cannot be written, the store must still get the reports.
+    if failures.errors and is_out:
+        with failures.collected(), temporary.folder() as spare:
+            write(spare)
 
 
 def _show(outcome: NightOutcome, out: Path, arguments: str, *, details: bool) -> None:

@@ -72,22 +72,21 @@ def read(text: Text) -> Document:
         return Document(findings=[_unrendered_template(text, template_syntax)])
 
     roots = [(root, document.shared) for document in documents for root in _objects(document.root)]
-    if not any(mistake.fatal for mistake in mistakes):
-        if not roots:
-            return _skipped_file(text, skipped.NO_OBJECTS)
-        if not text.explicit and not any(_is_manifest(root) for root, _ in roots):
-            return _skipped_file(text, skipped.NOT_A_MANIFEST)
+    is_parsed = not any(mistake.fatal for mistake in mistakes)
+    if is_parsed and not roots:
+        return _skipped_file(text, skipped.NO_OBJECTS)
+    if is_parsed and not text.explicit and not any(_is_manifest(root) for root, _ in roots):
+        return _skipped_file(text, skipped.NOT_A_MANIFEST)
 
     result = Document(may_be_patch=text.may_be_patch)
     for mistake in mistakes:
         finding = _syntax_finding(text, mistake)
-        if _is_escaped_dollar(text, mistake):
-            repaired = _without_escaped_dollars(text.text)
-            if repaired != text.text:
-                # Without the backslashes, the rest can be checked.
-                result = read(replace(text, text=repaired))
-                result.findings.append(finding)
-                return result
+        repaired = _repaired(text, mistake)
+        if repaired != text.text:
+            # Without the backslashes, the rest can be checked.
+            result = read(replace(text, text=repaired))
+            result.findings.append(finding)
+            return result
 
         result.findings.append(finding if mistake.fatal else secret_values.without_key(finding))
 
@@ -118,9 +117,11 @@ def _unrendered_template(text: Text, mistake: tree.Mistake) -> LintFinding:
     return secret_values.without_key(replace(finding, remedy=remedy))
 
 
-def _without_escaped_dollars(text: str) -> str:
-    """Replaces the backslash of each ``\\$`` in a quoted value with a space, so that the columns stay the same."""
-    return _QUOTED_VALUE.sub(lambda value: re.sub(r"(?<!\\)\\\$", " $", value[0]), text)
+def _repaired(text: Text, mistake: tree.Mistake) -> str:
+    """If the mistake is a ``\\$``, replaces the backslash of each with a space, so that the columns stay the same."""
+    if not _is_escaped_dollar(text, mistake):
+        return text.text
+    return _QUOTED_VALUE.sub(lambda value: re.sub(r"(?<!\\)\\\$", " $", value[0]), text.text)
 
 
 def _template_syntax(text: Text, mistakes: list[tree.Mistake]) -> tree.Mistake | None:
