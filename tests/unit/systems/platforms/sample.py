@@ -2,7 +2,7 @@
 
 from types import SimpleNamespace
 
-from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.kubernetes.objects import group_of, name_of
 from tests.unit.models.diagnosis.test_health import make
 
 GKE = "v1.33.4-gke.100"
@@ -64,7 +64,11 @@ def cluster_of(*objects, version="v1.33.4"):
 
         return SimpleNamespace(list=lambda namespace="", **_: listed(*kind, namespace), find=find)
 
+    def kind_of(obj):
+        return SimpleNamespace(group=group_of(obj), kind=obj["kind"], api_version=obj["apiVersion"])
+
     return SimpleNamespace(
+        kinds=[kind_of(obj) for obj in objects],
         capabilities=SimpleNamespace(version=version, missing=lambda _: []),
         client=SimpleNamespace(request=lambda *_, **__: {}),
         snapshot=SimpleNamespace(list=listed, cached=listed, current=listed),
