@@ -56,6 +56,8 @@ def test_each_expected_code_occurs_in_the_source(expected_codes):
         "policy-weakened",
         "wrong-weights",
     }
+    subresources = ("attach", "ephemeralcontainers", "exec", "log", "portforward", "proxy")
+    literals |= {f"pod-{subresource}-allowed" for subresource in subresources}
     suffixes = tuple(re.findall(r"""f"\{[^{}]*\}(-[a-z-]+)[":]""", source))
     unknown = {code.partition(":")[0] for _, code in expected_codes} - literals
     assert sorted(k for k in unknown if "*" not in k and not k.endswith(suffixes)) == []

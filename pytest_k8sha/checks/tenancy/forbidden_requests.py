@@ -29,7 +29,6 @@ from pytest_k8sha.models.tenants.tenant import authorize
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.client import Client
-    from pytest_k8sha.core.finding import Details
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.models.tenants.tenant import Persona, Tenant
 
@@ -408,20 +407,13 @@ def forbid_rights(
                 scoped.skipped(subject, skip_reason)
                 continue
 
-            scoped.failed(
-                subject,
-                seen=explanation.text,
-                **_grant_details(scan, resource, verbs, explanation),
-            )
+            _report_grant(scoped, scan, resource, verbs, explanation)
 
         if named:
             # The reviews also cover each object that a rule lists in resourceNames.
             for pair, reason in allowed.items():
                 if pair.what not in pairs_by_resource:
-                    details = _grant_details(
-                        scan, pair.what, [pair.verb], grants.Explanation(reason)
-                    )
-                    scoped.failed(f"{persona}: {pair.verb} {pair.what} {where}", reason, **details)
+                    _report_grant(scoped, scan, pair.what, [pair.verb], grants.Explanation(reason))
 
 
 def forbid_cluster_wide(judge: Judge, tenants: Sequence[Tenant], pairs: Sequence[Pair]) -> None:
@@ -447,16 +439,18 @@ def _choose_grant(
     return explanation, skip_reason
 
 
-def _grant_details(
-    scan: Scan, resource: str, verbs: Sequence[str], explanation: grants.Explanation
-) -> Details:
-    return {
-        "remedy": _default_remedy(explanation),
-        "name": f"{scan.persona}: {resource} {scope_of(scan.spaces)}",
-        "code": f"permission-granted:{','.join(sorted(verbs))}",
-        "namespace": permission_findings.namespace_for(scan.persona, explanation.text),
-        "related": grants.objects_in(explanation.text),
-    }
+def _report_grant(
+    judge: Judge, scan: Scan, resource: str, verbs: Sequence[str], explanation: grants.Explanation
+) -> None:
+    judge.failed(
+        f"{scan.persona}: {', '.join(verbs)} {resource} {format_namespaces(scan.spaces)}",
+        seen=explanation.text,
+        remedy=_default_remedy(explanation),
+        name=f"{scan.persona}: {resource} {scope_of(scan.spaces)}",
+        code=f"permission-granted:{','.join(sorted(verbs))}",
+        namespace=permission_findings.namespace_for(scan.persona, explanation.text),
+        related=grants.objects_in(explanation.text),
+    )
 
 
 def forbid_accounts(

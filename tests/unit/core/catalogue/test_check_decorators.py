@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from pytest_k8sha.core.catalogue.check_index import bundled_checks, function_of
-from pytest_k8sha.systems.consul import checks as consul_checks
+from pytest_k8sha.systems.consul import entry_checks
 
 
 def test_each_check_uses_a_documented_decorator():
@@ -23,9 +23,9 @@ def test_each_check_uses_a_documented_decorator():
 
 def test_pytest_locates_a_resource_check_at_its_function(request):
     item = pytest.Function.from_parent(
-        request.node.parent, name="test_exports", callobj=consul_checks.check_exports
+        request.node.parent, name="test_exports", callobj=entry_checks.check_exports
     )
 
     path, _, _ = item.reportinfo()
 
-    assert path == Path(consul_checks.__file__)
+    assert path == Path(entry_checks.__file__)
