@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from functools import cache
+from os.path import commonprefix
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -80,12 +81,25 @@ def _wrong_type(name: str, expected: str, at: FieldPath, rule: Rule) -> Finding:
 def _unknown_field(name: str, part: str, at: FieldPath, rule: Rule) -> Finding:
     message = f"{name} is not a field of a {part}"
     near = nearest(name, shapes()[part].fields)
-    if near is not None and _letters(near) == _letters(name):
+    if near is not None and _is_misspelling(name, near):
         return rule.failed("unknown-field", at, message, f"write {near}", "error")
 
-    # A field that is not another spelling of a known one may belong to a newer version.
+    # A field that is not a misspelling of a known one may belong to a newer version.
     remedy = f"remove it, or write {near}" if near else "remove it"
     return rule.failed("unknown-field", at, message, remedy, "warning")
+
+
+def _is_misspelling(name: str, known: str) -> bool:
+    """Whether two names differ only in style, and by at most one added, missing, changed or swapped letter."""
+    written, meant = _letters(name), _letters(known)
+    shared = len(commonprefix([written, meant]))  # noqa: RUF071
+    written, meant = written[shared:], meant[shared:]
+
+    is_added = written[1:] == meant
+    is_missing = written == meant[1:]
+    is_changed = written[1:] == meant[1:]
+    is_swapped = written[:2] == meant[:2][::-1] and written[2:] == meant[2:]
+    return is_added or is_missing or is_changed or is_swapped
 
 
 def _letters(name: str) -> str:

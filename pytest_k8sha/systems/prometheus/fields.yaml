@@ -28,6 +28,7 @@ kinds:
     label_value_length_limit, keep_dropped_targets, metric_name_validation_scheme, metric_name_escaping_scheme,
     scrape_native_histograms, convert_classic_histograms_to_nhcb, always_scrape_classic_histograms,
     extra_scrape_metrics, scrape_failure_log_file}
+  static config: {targets: list, labels: mapping}
   relabeling step: {source_labels: list, separator, regex, modulus, target_label, replacement, action}
   Prometheus: {
     additionalAlertManagerConfigs: mapping, additionalAlertRelabelConfigs: mapping, additionalScrapeConfigs: mapping,

@@ -23,6 +23,7 @@ if TYPE_CHECKING:
 ACTIONS = ("replace", "hashmod", "lowercase", "uppercase", "keepequal", "dropequal")
 """The relabeling actions that need a target label."""
 _OTHER_ACTIONS = ("keep", "drop", "labelmap", "labeldrop", "labelkeep")
+_ROLES = ("pod", "service", "endpoints", "endpointslice", "node", "ingress")
 # Matches "kubernetes", "kubernetes.default.svc:443" and "https://kubernetes.default.svc.cluster.local".
 _OWN_API_SERVER = re.compile(r"(https://)?kubernetes(\.default(\.svc(\.[\w.]+)?)?)?(:443)?/?")
 _OWN_CREDENTIALS = "/var/run/secrets/kubernetes.io/serviceaccount/"
@@ -49,6 +50,16 @@ def mistakes_of(config: Object, at: FieldPath) -> Iterator[Finding]:
         for mistake in _job(job, interval, location):
             yield replace(mistake, seen=f"job {name}: {mistake.seen}")
 
+    for index, alertmanager in mappings(config.get("alerting"), "alertmanagers"):
+        yield from _discoveries(alertmanager, at / "alerting" / "alertmanagers" / index)
+
+    for key in ("remote_write", "remote_read"):
+        for index, remote in mappings(config, key):
+            if not remote.get("url"):
+                yield INVALID_CONFIGURATION.failed(
+                    "missing-url", at / key / index, f"an entry of {key} has no url", "set url"
+                )
+
     if config.get("rule_files") and not (config.get("alerting") or {}).get("alertmanagers"):
         message = "it loads rules but names no Alertmanager, so their alerts reach no receiver"
         remedy = "add alerting.alertmanagers, unless the files have only recording rules"
@@ -67,6 +78,7 @@ def _job(job: Object, interval: str, at: FieldPath) -> Iterator[Finding]:
     yield from fields.check(job, "scrape job", at, INVALID_CONFIGURATION)
     interval = job.get("scrape_interval") or interval
     yield from timeout(interval, job.get("scrape_timeout"), at / "scrape_timeout")
+    yield from _discoveries(job, at)
 
     for key in ("relabel_configs", "metric_relabel_configs"):
         for index, step in mappings(job, key):
@@ -102,9 +114,32 @@ def _job(job: Object, interval: str, at: FieldPath) -> Iterator[Finding]:
         yield from _through_api_server(job, set(steps), location, is_remote=is_remote)
 
 
+def _discoveries(parent: Object, at: FieldPath) -> Iterator[Finding]:
+    """Yields what Prometheus rejects in the static and Kubernetes discoveries of a job or an Alertmanager."""
+    for index, static in mappings(parent, "static_configs"):
+        location = at / "static_configs" / index
+        yield from fields.check(static, "static config", location, INVALID_CONFIGURATION)
+
+    for index, discovery in mappings(parent, "kubernetes_sd_configs"):
+        role = str(discovery.get("role") or "")
+        if role in _ROLES or "$" in role:
+            continue
+
+        message = f"{redact_text(role, 'value')} is not a role" if role else "it has no role"
+        yield INVALID_CONFIGURATION.failed(
+            "discovery-role",
+            at / "kubernetes_sd_configs" / index,
+            f"kubernetes_sd_configs: {message}",
+            f"set role to one of {', '.join(_ROLES)}",
+        )
+
+
 def _static_targets(static: Object, at: FieldPath) -> Iterator[Finding]:
     """Yields at most one mistake in the targets of an entry of static_configs."""
-    targets = [str(target) for target in static.get("targets") or []]
+    if not isinstance(static.get("targets"), list):
+        return
+
+    targets = [str(target) for target in static["targets"]]
     if any("/" in target for target in targets):
         remedy = "write HOST:PORT, and set scheme and metrics_path"
         yield INVALID_CONFIGURATION.failed("target-is-url", at, "a target is a URL", remedy)

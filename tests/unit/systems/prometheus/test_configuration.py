@@ -34,6 +34,11 @@ def test_a_mistake_is_found_in_a_file_and_in_a_config_map(
     assert codes(text, in_config_map(text)) == [expected, expected]
 
 
+@pytest.mark.parametrize("discovery", ["{role: pods}", "{}"])
+def test_a_kubernetes_discovery_needs_a_known_role(discovery: str) -> None:
+    assert codes(CONFIGURATION.replace("{role: node}", discovery)) == ["error discovery-role"]
+
+
 def test_the_credentials_of_one_cluster_do_not_open_another() -> None:
     token = "/var/run/secrets/kubernetes.io/serviceaccount/token"
     discovery = {"role": "pod", "api_server": "https://east:6443", "bearer_token_file": token}
