@@ -52,8 +52,9 @@ TERM = Rule(
 
 
 def is_own(root: Node) -> bool:
-    """Whether an object is in the API group of K8shaExperiment."""
-    return (root.text("apiVersion") or "").partition("/")[0] == GROUP
+    """Whether an object has the API group or the kind of K8shaExperiment. A mistake in the other is then reported."""
+    group = (root.text("apiVersion") or "").partition("/")[0]
+    return group == GROUP or root.text("kind") == "K8shaExperiment"
 
 
 def check(report: Report, root: Node) -> Node | None:

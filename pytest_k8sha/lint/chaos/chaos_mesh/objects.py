@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import replace
+from difflib import SequenceMatcher
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.kubernetes.names import is_subdomain
@@ -56,7 +57,7 @@ VERSION = Rule(
     "CHL-008",
     "error",
     "A version that Chaos Mesh does not serve",
-    "Every kind is served only as chaos-mesh.org/v1alpha1.",
+    "Every kind is served only as chaos-mesh.org/v1alpha1. A misspelt API group is reported too.",
     "write apiVersion: chaos-mesh.org/v1alpha1",
     fix="writes chaos-mesh.org/v1alpha1",
 )
@@ -112,15 +113,16 @@ RULES: dict[str, tuple[Callable[[Subject], Any], ...]] = {
 def check(report: Report, root: Node, crds: Bundle | None, shared: bool) -> Identity | None:  # noqa: FBT001
     """Lints one object. Returns its kind, namespace and name if it belongs to Chaos Mesh."""
     version = root.text("apiVersion") or ""
-    group, _, served = version.partition("/")
-    if group != GROUP and group != "pingcap.com":
+    group = version.partition("/")[0]
+    is_legacy = group == "pingcap.com"
+    if not is_legacy and not _means_chaos_mesh(group, root.text("kind") or ""):
         return None
 
     bundle = crds or schemas.bundled()
     report.api = CHAOS_MESH
     report.units = _UNITS
     legacy.check_object(report, root)
-    if group == GROUP and served != "v1alpha1":
+    if not is_legacy and version != f"{GROUP}/v1alpha1":
         node = root.get("apiVersion")
         edits = replaced(node, f"{GROUP}/v1alpha1") if node is not None else ()
         report.add(VERSION, node, f"{short(version)!r} is not served", edits=edits)
@@ -172,6 +174,15 @@ def _canonical_kind(report: Report, root: Node, kind: str, bundle: Bundle) -> st
     remedy = f"kinds: {', '.join(bundle.names)}"
     report.add(KIND, node, f"{short(kind)!r} is not a kind in {GROUP}{hint}", remedy=remedy)
     return None
+
+
+def _means_chaos_mesh(group: str, kind: str) -> bool:
+    """Whether an object is meant for Chaos Mesh, even if its API group is misspelt or left out."""
+    if "." not in group and kind in RULES:  # the group of a custom resource always has a dot
+        return True
+
+    is_subgroup = group.endswith(f".{GROUP}")
+    return not is_subgroup and SequenceMatcher(None, group.lower(), GROUP).ratio() >= 0.8
 
 
 def _check_metadata(report: Report, root: Node) -> tuple[str, str]:

@@ -102,3 +102,21 @@ def test_an_accepted_fault_in_a_system_namespace_is_not_refused(tmp_path: Path) 
     assert build.partition(names, hold="5s", accept=["system"])
     with pytest.raises(UsageError, match="CHL-207"):
         build.partition(names, hold="5s")
+
+
+@pytest.mark.parametrize(
+    ("document", "version", "rule"),
+    [
+        (shop(), "chaosmesh.org/v1alpha1", "CHL-008"),
+        (shop(), "chaos-mesh.io/v1alpha1", "CHL-008"),
+        (shop(), "v1alpha1", "CHL-008"),
+        (own(shop()), "k8sha.io/v1", "CHL-030"),
+        ({"kind": "Schedule"}, "velero.io/v1", "CHL-005"),
+        ({"kind": "ChaosEngine"}, "litmuschaos.io/v1alpha1", "CHL-005"),
+    ],
+)
+def test_a_misspelt_group_is_told_from_a_foreign_one(
+    tmp_path: Path, document: dict[str, Any], version: str, rule: str
+) -> None:
+    result = lint([written(tmp_path, {**document, "apiVersion": version})])
+    assert rule in {finding.rule.id for finding in result.findings}
