@@ -24,7 +24,7 @@ scrape_configs:
 REJECTED = [
     ("scrape_timeout: 20s", "scrape_timeout: 40s", "error timeout-exceeds-interval"),
     ("scrape_interval: 30s", "scrape_interval: 30", "error wrong-type"),
-    ("[{role: node}]", "{role: node}", "error wrong-type"),
+    ('[{targets: ["east:9090"]}]', '{targets: ["east:9090"]}', "error wrong-type"),
     ("job_name: nodes", "job_name: east", "error job-name"),
     ("  scheme: https", "  scheme: https\n  honorLabels: true", "error unknown-field"),
     ("  scheme: https", "  scheme: https\n  retries: 3", "warning unknown-field"),
