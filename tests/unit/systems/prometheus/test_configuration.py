@@ -39,6 +39,10 @@ def test_a_kubernetes_discovery_needs_a_known_role(discovery: str) -> None:
     assert codes(CONFIGURATION.replace("{role: node}", discovery)) == ["error discovery-role"]
 
 
+def test_kubernetes_discoveries_are_a_list() -> None:
+    assert codes(CONFIGURATION.replace("[{role: node}]", "{role: node}")) == ["error wrong-type"]
+
+
 def test_the_credentials_of_one_cluster_do_not_open_another() -> None:
     token = "/var/run/secrets/kubernetes.io/serviceaccount/token"
     discovery = {"role": "pod", "api_server": "https://east:6443", "bearer_token_file": token}
