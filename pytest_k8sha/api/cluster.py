@@ -13,7 +13,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self
 
-from pytest_k8sha.api.running_test import RunningTest, never_skipped
+from pytest_k8sha.api.running_test import NamespaceUse, RunningTest, never_skipped
 from pytest_k8sha.clusters.cluster import ConnectedCluster
 from pytest_k8sha.clusters.verbs.base import no_test_error
 from pytest_k8sha.clusters.verbs.references import resolve
@@ -800,16 +800,26 @@ class Cluster(ConnectedCluster):
         from pytest_k8sha.api.shared_setup import run_once
 
         fleet = self.running_test.clusters if self.running_test else [self]
-        return run_once(self, fleet, name, partial(self._set_up, setup))
+        result, uses = run_once(self, fleet, name, partial(self._set_up, setup))
+        if self.running_test:
+            for cluster_name, namespace in uses:
+                self.running_test.note_use(cluster_name, namespace)
+        return result
 
-    def _set_up[T](self, setup: Callable[[], T]) -> T:
-        """Calls the function of `once`. What it applies to a tenant's namespace is not undone after the test."""
+    def _set_up[T](self, setup: Callable[[], T]) -> tuple[T, list[NamespaceUse]]:
+        """Calls the function of `once`, and returns its result and the namespaces that it used. What it applies to a
+        tenant's namespace is not undone after the test."""
+        running_setups = self.running_test.once_uses if self.running_test else []
+        uses = set[NamespaceUse]()
+        running_setups.append(uses)
+
         was_in_once = self._is_in_once
         self._is_in_once = True
         try:
-            return setup()
+            return setup(), sorted(uses)
         finally:
             self._is_in_once = was_in_once
+            running_setups.pop()
 
     def await_applied(self) -> str:
         # A workload that is not ready is no error, since a test may apply a broken one on purpose.
@@ -833,6 +843,12 @@ class Cluster(ConnectedCluster):
     def note_namespace(self, namespace: str) -> None:
         if self.running_test:
             self.running_test.note_namespace(self, namespace)
+
+    def _current_resource(self, api_version: str, kind: str) -> Resource:
+        resource = super()._current_resource(api_version, kind)
+        if self.running_test:
+            resource.on_write = partial(self.running_test.note_use, self.name)
+        return resource
 
     def note_forward(self, pod: Object) -> None:
         if self.running_test:

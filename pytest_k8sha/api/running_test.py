@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from pytest_k8sha.clusters.verbs.timeouts import READY_TIMEOUT
 from pytest_k8sha.core.errors import (
@@ -54,7 +54,18 @@ class Scope(Protocol):
     @property
     def fixturename(self) -> str | None: ...
 
+    @property
+    def fixturenames(self) -> list[str]:
+        """The fixtures that have been requested so far, also indirectly."""
+
     def addfinalizer(self, finalizer: Callable[[], object]) -> None: ...
+
+
+class NamespaceUse(NamedTuple):
+    """A namespace that a test or a fixture has used, with the name of its cluster."""
+
+    cluster: str
+    namespace: str
 
 
 @dataclass(kw_only=True)
@@ -70,6 +81,8 @@ class Attempt:
     """Namespaces that the test uses, for the diagnostics."""
     used: dict[str, dict[str, None]] = field(default_factory=dict)
     """The namespaces in which each cluster's methods were called, as ordered sets."""
+    uses: set[NamespaceUse] = field(default_factory=set)
+    """The namespaces that its checks evaluate, besides those of the wider-scoped fixtures that it requests."""
     forwarded: dict[str, list[tuple[str, str]]] = field(default_factory=dict)
     """By cluster, the namespace and name of each pod that a port was forwarded to, the latest first."""
 
@@ -198,6 +211,10 @@ class RunningTest:
         default_factory=list
     )
     """The pods that active wider-scoped fixtures forward a port to, each with the fixture's name."""
+    fixture_uses: dict[Scope, set[NamespaceUse]] = field(default_factory=dict)
+    """The namespaces that each active wider-scoped fixture has used. It is set up for only one of its tests."""
+    once_uses: list[set[NamespaceUse]] = field(default_factory=list)
+    """The same for each set-up of `Cluster.once` that is running."""
 
     def require_request(self) -> Scope:
         """Returns the lifetime of the test, even if a wider-scoped fixture is being set up."""
@@ -249,6 +266,17 @@ class RunningTest:
         """Returns the namespaces of the test, and of the active fixtures that outlive it."""
         return [*self.namespaces_on(cluster), *cluster.fixture_namespaces]
 
+    def namespaces_to_check(self, cluster: ConnectedCluster) -> list[str]:
+        """Returns the namespaces that the test has used, itself or through the fixtures that it requests."""
+        requested = self.require_request().fixturenames
+        uses = set(self.attempt.uses if self.attempt else ())
+        for fixture, of_fixture in self.fixture_uses.items():
+            if fixture.fixturename in requested:
+                uses |= of_fixture
+
+        names = sorted(use.namespace for use in uses if use.cluster == cluster.name)
+        return list(dict.fromkeys([*self.namespaces_on(cluster), *names]))
+
     def ready_namespaces(self, cluster: ConnectedCluster) -> list[str]:
         """Returns the namespaces of the test and of its fixtures, once the workloads that they applied are ready."""
         self.await_applied(cluster)
@@ -299,8 +327,24 @@ class RunningTest:
             return objective
         return f"{objective}, {of_marker}" if objective else of_marker
 
+    def note_use(self, cluster: str, namespace: str) -> None:
+        """Notes a namespace for the checks of this test, and of each later one that shares what is being set up."""
+        use = NamespaceUse(cluster, namespace)
+        if self.attempt:
+            self.attempt.uses.add(use)
+
+        for uses in self.once_uses:
+            uses.add(use)
+
+        for fixture in self.fixture_requests:
+            if fixture not in self.fixture_uses:
+                self.fixture_uses[fixture] = set()
+                fixture.addfinalizer(partial(self.fixture_uses.pop, fixture))
+            self.fixture_uses[fixture].add(use)
+
     def note_namespace(self, cluster: ConnectedCluster, namespace: str) -> None:
-        """Notes a namespace that the test uses. Checks evaluate it, and a failure shows its state."""
+        """Like `note_use`. Besides, faults may select its workloads, and a failure shows its state."""
+        self.note_use(cluster.name, namespace)
         if self.attempt and self.attempt.spec is None:
             self.attempt.used.setdefault(cluster.name, {})[namespace] = None
 

@@ -7,6 +7,7 @@ verdict of a check comes from its judge, and that of an ordinary test from pytes
 
 from __future__ import annotations
 
+import warnings
 from collections.abc import Generator, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import replace
@@ -41,6 +42,7 @@ from pytest_k8sha.core.network import api_only
 from pytest_k8sha.core.reason_code import ReasonCode
 from pytest_k8sha.core.runtime import signals
 from pytest_k8sha.core.safety.json_values import plain
+from pytest_k8sha.core.verdicts.judge import returned_value_error
 from pytest_k8sha.plugin.collection import twin_checks
 from pytest_k8sha.plugin.collection.bundled_suites import suite_of
 from pytest_k8sha.plugin.collection.requirements import require_of_cluster, unfit_for
@@ -152,6 +154,20 @@ class Verdicts:
         __tracebackhide__ = True
         with _skipping(item):
             yield
+
+    @pytest.hookimpl(wrapper=True)
+    def pytest_pyfunc_call(self, pyfuncitem: pytest.Function) -> Generator[None, object, object]:
+        """Does not let a check pass that returns a value. pytest discards it with a warning."""
+        __tracebackhide__ = True
+        case = case_of(pyfuncitem)
+        if case is None or not case.judged:
+            return (yield)
+
+        with warnings.catch_warnings(action="error", category=pytest.PytestReturnNotNoneWarning):
+            try:
+                return (yield)
+            except pytest.PytestReturnNotNoneWarning:
+                raise returned_value_error() from None
 
     @pytest.hookimpl(wrapper=True)
     def pytest_runtest_makereport(

@@ -209,6 +209,14 @@ class Judge:
         return Verdict.PASSED, passed_reason(self.findings, count)
 
 
+def returned_value_error() -> Inconclusive:
+    """Returns the error for a check that returns a value, which may be a violation that its judge never got."""
+    return Inconclusive(
+        "the check returned a value, which does not count toward its verdict",
+        remedy="pass findings to judge.add, and conditions to judge.that",
+    )
+
+
 def described(subject: str, seen: str) -> str:
     """Returns a finding as ``SUBJECT: SEEN``. A failed positive control has no subject that a reader knows."""
     return seen if subject == CONTROL else f"{subject}: {seen}"

@@ -77,10 +77,11 @@ class Mark:
     def __enter__(self) -> Self:
         return self
 
-    def __exit__(self, *_: object) -> None:
+    def __exit__(self, error_type: type[BaseException] | None, *_: object) -> None:
         # Unless `injected` was called, the injection took the whole block.
         if self.fault.end is None:
             self.fault.end = clock.now()
+            self.fault.has_failed = error_type is not None
         else:
             self.fault.undone = clock.now()
 

@@ -48,13 +48,15 @@ SIGNIFICANCE = 0.001
 class Fault:
     """A fault on the clock of the samples. The injection lies within [``start``, ``end``].
 
-    ``undone`` is when the fault was undone; None if that was not marked.
+    ``undone`` is when the fault was undone; None if that was not marked. ``has_failed`` says that an error ended the
+    injection, so the fault may not have happened.
     """
 
     name: str
     start: float
     end: float | None = None
     undone: float | None = None
+    has_failed: bool = False
 
 
 def span(fault: Fault) -> Interval:
@@ -419,7 +421,11 @@ class Outage:
         return None
 
     def _unmeasured_fault(self) -> str:
-        """Describes a fault that was not measured because no request followed it; empty if there is none."""
+        """Describes a fault whose injection failed, or that no request followed; empty if there is none."""
+        for fault in self.faults:
+            if fault.has_failed:
+                return f"an error ended the injection of the fault ({fault.name}), so it may not have happened"
+
         last = max(
             (s.sent for s in self.samples if s.outcome is not RequestOutcome.MISSED),
             default=-math.inf,

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import KW_ONLY, dataclass, replace
 from functools import partial, reduce
@@ -84,6 +84,31 @@ class Problem:
 
 def _as_problem(problem: Problem | str) -> Problem:
     return problem if isinstance(problem, Problem) else Problem(problem)
+
+
+def _problems_in(result: object) -> Iterator[Problem]:
+    """Yields the problems that a function has yielded or returned. Raises `Inconclusive` for any other result."""
+    match result:
+        case None:
+            return
+        case Problem() | str():
+            if result:
+                yield _as_problem(result)
+        case Generator():
+            while True:
+                try:
+                    problem = next(result)
+                except StopIteration as end:
+                    yield from _problems_in(end.value)
+                    return
+                yield _as_problem(problem)
+        case Iterable():
+            yield from map(_as_problem, result)
+        case _:
+            raise Inconclusive(
+                f"the check returned a value of the type {type(result).__name__}",
+                remedy="yield a Problem for each violation, and nothing otherwise",
+            )
 
 
 def describe_patch(patch: Mapping[str, Any]) -> str:
@@ -173,7 +198,7 @@ def evaluate_object(
     """
     results = []
     try:
-        for problem in map(_as_problem, find_problems(obj) or ()):
+        for problem in _problems_in(find_problems(obj)):
             finding = Finding.failed(
                 obj,
                 problem.message,

@@ -54,7 +54,8 @@ class ChaosMarker:
         if state.pending:
             case.judged = True  # otherwise every error of an ordinary test counts as a failure
             remedy = (
-                'apply the workload, and then write `with cluster.traffic("service/NAME"): pass`'
+                'apply the workload, and then write `with cluster.traffic("service/NAME"): pass`; '
+                "with `availability`, add the fixture `chaos`, and call chaos.run() inside the block"
             )
             raise Inconclusive(
                 f"the experiment {', '.join(state.pending)} of the marker chaos never ran",

@@ -44,7 +44,7 @@ def run(
     if namespace:
         namespaces = [namespace]
     else:
-        namespaces = test.namespaces_on(cluster) or [cluster.namespace]
+        namespaces = test.namespaces_to_check(cluster) or [cluster.namespace]
         if disrupts:
             _require_own(cluster, namespaces)
 

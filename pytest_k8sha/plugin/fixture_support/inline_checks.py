@@ -26,7 +26,7 @@ from pytest_k8sha.core.errors import Inconclusive, K8shaError, UsageError, WaitT
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.runtime.signatures import signature_of
 from pytest_k8sha.core.settings import bundled
-from pytest_k8sha.core.verdicts.judge import Judge, add_table_rows
+from pytest_k8sha.core.verdicts.judge import Judge, add_table_rows, returned_value_error
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.plugin.collection import twin_checks
 from pytest_k8sha.plugin.collection.bundled_suites import suite_of
@@ -245,7 +245,9 @@ class InlineChecks:
 
                 _check_requirements(session, cluster, spec)
                 fixtures = {**check.fixtures, "namespace": scratch_namespace}
-                SuiteFixtures(self.request, fixtures, values, stack).call(check.function)
+                result = SuiteFixtures(self.request, fixtures, values, stack).call(check.function)
+                if result is not None:
+                    return judge, returned_value_error()
             except (K8shaError, AssertionError) as error:
                 return judge, error
         return judge, None

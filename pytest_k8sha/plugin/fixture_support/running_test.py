@@ -172,6 +172,7 @@ class RunningTestHooks:
                 lifecycle = fresh_namespace(self._session, cluster, self._item, name)
                 self._created[key] = next(lifecycle)
                 scope.addfinalizer(partial(self._end, key, lifecycle))
+                test.note_use(cluster.name, self._created[key])
                 if test.fixture_requests:
                     # It runs before the finalizer above, and before what the fixture depends on ends.
                     scope.addfinalizer(partial(self._finalize, cluster, self._created[key]))

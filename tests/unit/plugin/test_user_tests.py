@@ -97,3 +97,62 @@ def test_traffic_without_a_fault_does_not_pass(run):
     """)
 
     result.assert_outcomes(passed=1)
+
+
+def test_a_check_evaluates_the_namespaces_of_a_shared_set_up_in_every_test(run):
+    result = run("""
+        import pytest
+
+        @pytest.fixture(scope="module")
+        def shop(cluster):
+            cluster.note_namespace("shop")
+
+        @pytest.fixture(autouse=True)
+        def bank(cluster):
+            cluster.note_namespace("bank")
+
+        @pytest.mark.parametrize("number", [1, 2])
+        def test_fixture(cluster, shop, number):
+            with pytest.raises(AssertionError, match="shop/ruler"):
+                cluster.check("FLT-THA-001")
+
+        @pytest.mark.parametrize("number", [1, 2])
+        def test_once(cluster, number):
+            assert cluster.once("shop", lambda: cluster.note_namespace("shop") or 7) == 7
+            with pytest.raises(AssertionError, match="shop/ruler"):
+                cluster.check("FLT-THA-001")
+
+        def test_without_the_fixture(cluster):
+            cluster.check("FLT-THA-001")
+
+        def test_resource(cluster, monkeypatch):
+            config_maps = cluster.resource("v1", "ConfigMap")
+
+            def create(**options):
+                with monkeypatch.context() as patch:  # the server stores nothing
+                    patch.setattr(config_maps.client, "request", lambda *_, **__: {})
+                    config_maps.create({"metadata": {"name": "flags"}}, "shop", **options)
+
+            create(dry_run=True)
+            cluster.check("FLT-THA-001")
+
+            create()
+            with pytest.raises(AssertionError, match="shop/ruler"):
+                cluster.check("FLT-THA-001")
+    """)
+
+    result.assert_outcomes(passed=6)
+
+
+def test_a_check_that_returns_a_finding_does_not_pass(run):
+    result = run("""
+        from pytest_k8sha import Finding, check
+
+        @check("APP-OWN-001", "All is well", severity="high", impact="observe")
+        def test_returns(cluster, judge):
+            judge.passed("bank")
+            return [Finding.failed("shop", "it is down")]
+    """)
+
+    assert "passed" not in result.parseoutcomes()
+    assert "the check returned a value" in result.stdout.str()

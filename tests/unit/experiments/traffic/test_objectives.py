@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 import threading
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from types import SimpleNamespace
 from typing import Any
@@ -247,4 +247,14 @@ def test_reading_the_verdict_does_not_accept_a_missed_objective(shop):
     assert probe.outage().verdict() != "passed"
 
     with pytest.raises(AssertionError):
+        end_test()
+
+
+def test_an_injection_whose_error_the_test_catches_is_no_fault(shop):
+    probe = pytest_k8sha.availability(shop.url, objective="downtime <= 20s")
+    with probe, suppress(OSError), probe.fault("kill"):
+        raise OSError
+
+    assert probe.outage().verdict() != "passed"
+    with pytest.raises(Inconclusive, match="an error ended the injection"):
         end_test()
