@@ -14,6 +14,9 @@ from pytest_k8sha.core.model import ObjectRef, Purpose, Verdict
 NOT_APPLICABLE = "not-applicable"
 """The code of a subject that was read, and is exempt from the rule."""
 
+ROUTE = "route "
+"""Starts an item of `Finding.targets` that names a broken route, and not an open connection."""
+
 
 @dataclass(frozen=True)
 class Location:
@@ -122,7 +125,8 @@ class Finding(Conclusion):
     """The team that owns the object, where it differs from the owner of the namespace."""
     fix: Fix | None = dataclasses.field(default=None, compare=False)
     targets: tuple[str, ...] = ()
-    """For open connections, each workload with its open ports: ``shop/db: TCP 5432``. Not part of the identity."""
+    """For open connections, each workload with its open ports: ``shop/db: TCP 5432``. For an Ingress, each broken
+    route. Not part of the identity."""
     object: ObjectRef | None = dataclasses.field(default=None, compare=False)
     related: tuple[ObjectRef, ...] = dataclasses.field(default=(), compare=False)
     """Other objects that are involved, such as the workloads of a budget, or the binding that grants a permission."""

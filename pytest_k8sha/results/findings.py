@@ -147,9 +147,9 @@ class Offender:
         return Claim(name, self.code, self.cause, self.targets, binding.kind if binding else "")
 
     def has_opened_since(self, targets: Sequence[str]) -> bool:
-        """Whether it has a source or a port that the targets of an earlier finding or an exception show as closed."""
+        """Whether it has a source, a port or a route beyond the targets of an earlier finding or an exception."""
         has_further_source = connections.has_opened(self.subject_with_sources, targets)
-        return has_further_source or narrowing.has_further_ports(self.targets, targets)
+        return has_further_source or narrowing.has_further_targets(self.targets, targets)
 
     def object_fields(self) -> dict[str, Any]:
         """Returns its object, related objects and location as JSON data."""

@@ -29,12 +29,12 @@ them; accept the cause again to replace that list. With --team, each object gets
 can share a namespace. So does each part of a problem.
 
 With --all, an exception for suggestions gets `only_suggestions: true`, and stops covering a suggestion that
-becomes a problem.
+becomes a problem. One for something that is broken lists its `findings`, and covers no other finding of their checks.
 
 An exception for a finding has `check`, `subject` (* stands for any text), and the cause `code` or else the
 text in `cause`. `uid` ties it to the cluster whose kube-system has that uid. It also covers what remains when
 the finding narrows. For open connections, `targets` has the workloads and ports, and the tenants that had no
-access, as `except from tenant NAME`.
+access, as `except from tenant NAME`. For an Ingress, it has the broken routes.
 
 An exception that matches nothing is listed as unused, unless its check did not run.
 """
@@ -46,7 +46,7 @@ An exception that matches nothing is listed as unused, unless its check did not 
     "--all",
     "everything",
     is_flag=True,
-    help="Accept all open problems, suggestions and inconclusive subjects, and nothing that appears later.",
+    help="Accept all open problems, suggestions and inconclusive subjects, but no later object, cause or outage.",
 )
 @click.option(
     "--until", metavar="DATE", help="The last day on which they are accepted, as YYYY-MM-DD."

@@ -293,6 +293,8 @@ class LintFinding:
             data["code"] = self.code
         if self.object:
             data["object"] = self.object.as_dict()
+        if self.outcome is not None and self.outcome.targets:
+            data["targets"] = list(self.outcome.targets)
         if self.id:
             data.update(id=self.id, cause=self.cause, broken=self.broken)
         if self.strict:

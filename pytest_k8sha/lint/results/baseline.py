@@ -38,6 +38,9 @@ class Entry:
     """None if it has no object."""
     gravity: int
     """0 for a note, 1 for a warning, 2 for an error, and one more if it is an error and broken."""
+    targets: tuple[str, ...] = field(default=(), compare=False)
+    fingerprint: tuple[object, ...] = field(default=(), compare=False)
+    """The position and the message of a finding without a field. Nothing else identifies it in a renamed file."""
 
     @staticmethod
     def of(data: dict[str, Any]) -> Entry:
@@ -55,11 +58,16 @@ class Entry:
         namespace = ref.get("namespace", "") if ref else None
         code = str(data.get("code", ""))
         path = os.path.relpath(data["path"])
-        return Entry(rule, name, code, path, namespace, _gravity(data))
+        targets = tuple(map(str, data.get("targets", ())))
+        message = data.get("message", "").replace(data["path"], "")
+        fingerprint = () if name else (data.get("line"), data.get("column"), message)
+        return Entry(rule, name, code, path, namespace, _gravity(data), targets, fingerprint)
 
     def covers(self, other: Entry) -> bool:
         """Whether this earlier finding accounts for a later one of the same rule and name, which is then not new."""
         if other.gravity > self.gravity or not self._is_same_object(other):
+            return False
+        if narrowing.has_further_targets(other.targets, self.targets):
             return False
         if self.code == other.code:
             return True
@@ -79,7 +87,8 @@ class Entry:
             return self.namespace == other.namespace
 
         # A finding without an object has only its file, which may have been renamed.
-        return other.namespace is None and not os.path.lexists(self.path)
+        is_same_finding = other.namespace is None and self.fingerprint == other.fingerprint
+        return is_same_finding and not os.path.lexists(self.path)
 
 
 @dataclass(frozen=True)

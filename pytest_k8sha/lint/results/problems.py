@@ -71,6 +71,7 @@ def _result(findings: Sequence[LintFinding]) -> Result:
         controls=(),
         verdict=Verdict.FAILED,
         duration=0,
+        unfinished="",
         causes=(*causes,),
     )
     return replace(result, findings=tuple(map(_recorded, findings)))

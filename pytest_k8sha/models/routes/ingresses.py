@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.finding import ROUTE, Finding
 from pytest_k8sha.models.workloads.results import require
 
 if TYPE_CHECKING:
@@ -28,38 +28,48 @@ def _judge_backends(ingress: Object, services: Mapping[tuple[str, str], Object])
     names: set[str] = set()
     fields: dict[str, str] = {}  # the first field that has each problem, by its message
     codes: set[str] = set()
-    for field, backend in _backends(ingress["spec"]):
+    broken_routes: set[str] = set()
+    for field, route, backend in _backends(ingress["spec"]):
         names.add(backend["name"])
         problem = _backend_problem(services.get((namespace, backend["name"])), backend)
         if problem:
             code, message = problem
             fields.setdefault(message, field)
             codes.add(code)
+            broken_routes.add(route)
+
+    routes = sorted(broken_routes)
+    seen = "; ".join(fields)
+    if len(routes) > 1:
+        seen += f"; this affects {', '.join(routes)}"
 
     targets = ", ".join(sorted(names)) or "no Service"
     return Finding.that(
         not fields,
         ingress,
-        "; ".join(fields) or f"routes to {targets}",
+        seen or f"routes to {targets}",
         rule="an Ingress routes to Services and ports that exist",
         remedy="name a Service of the Ingress's namespace in the backend, with one of its spec.ports",
         field=next(iter(fields.values()), ""),
         code=",".join(sorted(codes)),
+        targets=tuple(ROUTE + route for route in routes),
     )
 
 
-def _backends(spec: Mapping[str, Any]) -> Iterator[tuple[str, Object]]:
-    """Returns the Service backends of a spec with their field paths. Resource backends are left to the controller."""
-    backends = {"spec.defaultBackend": spec.get("defaultBackend") or {}}
+def _backends(spec: Mapping[str, Any]) -> Iterator[tuple[str, str, Object]]:
+    """Yields the field, the route and the Service of each backend. Resource backends are left to the controller."""
+    backends = [("spec.defaultBackend", "the default backend", spec.get("defaultBackend") or {})]
     for number, rule in enumerate(spec.get("rules") or []):
         for index, path in enumerate((rule.get("http") or {}).get("paths") or []):
-            backends[f"spec.rules[{number}].http.paths[{index}].backend"] = (
-                path.get("backend") or {}
-            )
+            field = f"spec.rules[{number}].http.paths[{index}].backend"
+            route = f"{rule.get('host') or ''}{path.get('path') or '/'}"
+            if path.get("pathType") == "Exact":
+                route += " (exact)"
+            backends.append((field, route, path.get("backend") or {}))
 
-    for field, backend in backends.items():
+    for field, route, backend in backends:
         if backend.get("service"):
-            yield f"{field}.service", backend["service"]
+            yield f"{field}.service", route, backend["service"]
 
 
 def _backend_problem(service: Object | None, backend: Object) -> tuple[str, str] | None:

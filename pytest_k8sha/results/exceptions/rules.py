@@ -89,7 +89,7 @@ class FindingPattern(PlanModel):
         "", validate_default=True, description="the cause in words; compared only without a code"
     )
     targets: list[str] = Field(
-        [], description="for open connections: the workloads and ports that were open"
+        [], description="the workloads and ports that were open, or the routes that were broken"
     )
 
     @field_validator("cause")
@@ -183,8 +183,15 @@ class Rule(FindingPattern):
         """Whether ``findings`` names missing objects, missing keys or open ports."""
         return any(map(_is_detail, self.findings))
 
+    @property
+    def is_itemized(self) -> bool:
+        """Whether it is for objects that are broken, and so accepts only the listed findings of a listed check."""
+        return bool(self.objects) and symptoms.is_broken(self.problem)
+
     def needs_entry_for(self, offender: Offender) -> bool:
         """Whether it covers a finding only by listing it: one that lists such details accepts no others."""
+        if self.is_itemized and any(entry.check == offender.check for entry in self.findings):
+            return True
         return _is_detail(offender) and self.lists_details
 
     def has_versions_of(self, offender: Offender) -> bool:
@@ -259,7 +266,7 @@ class Rule(FindingPattern):
             return False
         if not self.fits(offender, foreign=foreign):
             return False
-        # A connection that has opened since is not accepted.
+        # A connection that has opened since, or a route that has broken, is not accepted.
         if self.targets and offender.has_opened_since(self.targets):
             return False
         if self.code and offender.code:
@@ -371,7 +378,7 @@ def rule_for_problems(chosen: Sequence[Problem], **keys: Any) -> Rule:
         for offender in problem.findings:
             is_other_object = rule.objects and not symptoms.is_about(offender, problem.object)
             is_implied = symptoms.is_implied(offender, problem.cause)
-            if is_other_object or not is_implied or _is_detail(offender):
+            if rule.is_itemized or is_other_object or not is_implied or _is_detail(offender):
                 cause = "" if offender.code else offender.cause
                 patterns[offender.id] = _pattern_of(offender, cause)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.core.finding import ROUTE
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.results.model import severity_rank
 from pytest_k8sha.results.problems import joining
@@ -34,7 +35,8 @@ def is_implied(finding: Offender, name: str) -> bool:
     if cause is None or row is None or not finding.subject or cause.object == "binding":
         return False
 
-    lists_access = finding.targets or finding.claim.holder != finding.name
+    lists_connections = any(not target.startswith(ROUTE) for target in finding.targets)
+    lists_access = lists_connections or finding.claim.holder != finding.name
     if lists_access and not finding.code.startswith((_ALL_PORTS, _LIKE_A_PROBE)):
         return False
 
@@ -45,6 +47,12 @@ def is_implied(finding: Offender, name: str) -> bool:
     goes_further = own_cause.name in cause.title_with and not own_cause.suggestion
     is_conditional = own_cause.name in {*cause.only_if, *cause.only_if_marked}
     return not (goes_further or is_conditional)
+
+
+def is_broken(name: str) -> bool:
+    """Whether a cause means that something is broken now. Each further finding of it is then a further outage."""
+    cause = cause_table().causes.get(name)
+    return cause is not None and cause.consequence is Consequence.BROKEN
 
 
 def is_about(finding: Offender, name: str) -> bool:

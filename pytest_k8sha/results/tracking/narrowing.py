@@ -19,6 +19,7 @@ from pytest_k8sha.core.access.claims import (
 )
 from pytest_k8sha.core.access.connections import ANY_WORKLOAD
 from pytest_k8sha.core.access.permissions import Permission, beyond
+from pytest_k8sha.core.finding import ROUTE
 from pytest_k8sha.core.upgrade import shortened_codes
 
 _COUNTED = re.compile(r"(too-few-[a-z-]+):(\d+)")
@@ -36,7 +37,7 @@ def covering(claim: Claim, earlier: Sequence[Claim], current: Sequence[Claim]) -
             for old in earlier
             if old.code not in codes
             and _has_values(old.code, claim.code)
-            and not has_further_ports(claim.targets, old.targets)
+            and not has_further_targets(claim.targets, old.targets)
         ]
 
     used: list[Claim] = []
@@ -53,7 +54,15 @@ def covering(claim: Claim, earlier: Sequence[Claim], current: Sequence[Claim]) -
     return used
 
 
-def has_further_ports(targets: Sequence[str], earlier: Sequence[str]) -> bool:
+def has_further_targets(targets: Sequence[str], earlier: Sequence[str]) -> bool:
+    """Whether a finding affects a route or a port that the ``earlier`` targets lack. False if those list neither."""
+    routes_before = {target for target in earlier if target.startswith(ROUTE)}
+    if routes_before:
+        return not routes_before.issuperset(targets)
+    return _has_further_ports(targets, earlier)
+
+
+def _has_further_ports(targets: Sequence[str], earlier: Sequence[str]) -> bool:
     """Whether ports are open to any workload that the ``earlier`` targets lack. False if those list no such ports."""
     before = [ports for ports in port_ranges(earlier) if ports.workload == ANY_WORKLOAD]
     if not before:

@@ -322,6 +322,68 @@ def test_an_unreadable_file_is_known_by_its_path() -> None:
     assert "at HEAD" in k8sha("lint", ".", "--since", "HEAD", code=1)
 
 
+def test_another_unreadable_file_is_no_rename() -> None:
+    Path("a.yaml").write_text("kind: [\n")
+    commit()
+    Path("a.yaml").unlink()
+    Path("b.yaml").write_text("kind: a\nspec: {a: b: c}\n")
+    assert new(".", "--since", "HEAD", *BROKEN, code=1) == [("b.yaml", "LNT-001")]
+
+
+def write_broken_routes(*paths: str) -> None:
+    routes = [
+        {
+            "path": path,
+            "pathType": "Prefix",
+            "backend": {"service": {"name": "web", "port": {"number": 99}}},
+        }
+        for path in paths
+    ]
+    ingress = {
+        "apiVersion": "networking.k8s.io/v1",
+        "kind": "Ingress",
+        "metadata": {"name": "web", "namespace": "shop"},
+        "spec": {"rules": [{"host": "shop.test", "http": {"paths": routes}}]},
+    }
+    write("app.yaml", *workload(), ingress)
+
+
+def test_a_further_broken_route_is_new() -> None:
+    write_broken_routes("/old", "/older")
+    Path("../lint.json").write_text(json.dumps(linted(".", code=1)))
+    write_broken_routes("/older")
+    assert new(".", "--baseline", "../lint.json") == []
+    write_broken_routes("/old", "/")
+    assert new(".", "--baseline", "../lint.json", code=1) == [("app.yaml", "AVL-SEL-002")]
+
+
+@pytest.mark.parametrize(("what", "code"), [("--all", 1), ("missing-backend", 0)])
+def test_only_an_exception_for_the_cause_covers_a_further_broken_route(
+    what: str, code: int
+) -> None:
+    write_broken_routes("/old")
+    assert "cannot accept" not in k8sha("accept", what, "--lint", "app.yaml", *TERMS)
+    k8sha("lint", "app.yaml", *BROKEN)
+    write_broken_routes("/old", "/")
+    k8sha("lint", "app.yaml", *BROKEN, code=code)
+
+
+def test_accepting_all_covers_no_further_broken_port() -> None:
+    def write_ports(*targets: str) -> None:
+        deployment, front = workload()
+        front["spec"]["ports"] = [
+            {"name": target, "port": port, "targetPort": target}
+            for port, target in enumerate(targets, 80)
+        ]
+        write("app.yaml", deployment, front)
+
+    write_ports("htp")
+    k8sha("accept", "--all", "--lint", "app.yaml", *TERMS)
+    k8sha("lint", "app.yaml", *BROKEN)
+    write_ports("htp", "nope")
+    k8sha("lint", "app.yaml", *BROKEN, code=1)
+
+
 def test_since_takes_any_path_and_changes_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
     """From a subfolder or from outside, in a renamed folder, and in one that did not exist."""
     write("k8s/app.yaml", *workload())
