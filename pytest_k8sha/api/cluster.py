@@ -844,12 +844,6 @@ class Cluster(ConnectedCluster):
         if self.running_test:
             self.running_test.note_namespace(self, namespace)
 
-    def _current_resource(self, api_version: str, kind: str) -> Resource:
-        resource = super()._current_resource(api_version, kind)
-        if self.running_test:
-            resource.on_write = partial(self.running_test.note_use, self.name)
-        return resource
-
     def note_forward(self, pod: Object) -> None:
         if self.running_test:
             self.running_test.note_forward(self, pod)

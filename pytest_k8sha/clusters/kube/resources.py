@@ -53,8 +53,6 @@ class Resource:
     def __init__(self, client: Requests, kind: Kind) -> None:
         self.client = client
         self.kind = kind
-        self.on_write: Callable[[str], None] | None = None
-        """Called with the namespace of each object that was created or changed."""
 
     def get(self, name: str, namespace: str = "", *, subresource: str = "") -> Object:
         return self._typed(self.client.request("GET", self.kind.path(namespace, name, subresource)))
@@ -105,8 +103,9 @@ class Resource:
         where = namespace or (body.get("metadata") or {}).get("namespace", "")
         query = {**_STRICT, "dryRun": "All" if dry_run else None}
         full = {"apiVersion": self.kind.api_version, "kind": self.kind.kind, **body}
-        answer = self.client.request("POST", self.kind.path(where), query=query, body=full)
-        return self._written(answer, where, dry_run=dry_run)
+        return self._typed(
+            self.client.request("POST", self.kind.path(where), query=query, body=full)
+        )
 
     def apply(
         self,
@@ -136,7 +135,7 @@ class Resource:
         )
         if existing is None and not dry_run and self.kind.qualified == "namespaces":
             self.client.guard.namespaces.add(ref.name)
-        return self._written(answer, where, dry_run=dry_run)
+        return self._typed(answer)
 
     def patch(
         self,
@@ -151,10 +150,9 @@ class Resource:
         """A merge patch by default; a list is a JSON patch with ``application/json-patch+json``."""
         query = {"dryRun": "All"} if dry_run else None
         path = self.kind.path(namespace, name, subresource)
-        answer = self.client.request(
-            "PATCH", path, query=query, body=patch, content_type=content_type
+        return self._typed(
+            self.client.request("PATCH", path, query=query, body=patch, content_type=content_type)
         )
-        return self._written(answer, namespace, dry_run=dry_run)
 
     def replace(
         self,
@@ -165,11 +163,9 @@ class Resource:
         dry_run: bool = False,
     ) -> Object:
         ref = ObjectRef.of(dict(body))
-        where = namespace or ref.namespace
-        path = self.kind.path(where, ref.name, subresource)
+        path = self.kind.path(namespace or ref.namespace, ref.name, subresource)
         query = {"dryRun": "All"} if dry_run else None
-        answer = self.client.request("PUT", path, query=query, body=dict(body))
-        return self._written(answer, where, dry_run=dry_run)
+        return self._typed(self.client.request("PUT", path, query=query, body=dict(body)))
 
     def delete(
         self,
@@ -256,12 +252,6 @@ class Resource:
                 code = item.get("code", 500)
                 raise ApiError(code, method="WATCH", path=path, reason=reason, message=message)
             yield Event(event["type"], item)
-
-    def _written(self, answer: Any, namespace: str, *, dry_run: bool) -> Object:
-        """Tells `on_write` of a write that has succeeded, and returns its object."""
-        if self.on_write and self.kind.namespaced and namespace and not dry_run:
-            self.on_write(namespace)
-        return self._typed(answer)
 
     def _typed(self, item: Any) -> Object:
         if not isinstance(item, dict):

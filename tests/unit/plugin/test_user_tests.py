@@ -124,24 +124,9 @@ def test_a_check_evaluates_the_namespaces_of_a_shared_set_up_in_every_test(run):
 
         def test_without_the_fixture(cluster):
             cluster.check("FLT-THA-001")
-
-        def test_resource(cluster, monkeypatch):
-            config_maps = cluster.resource("v1", "ConfigMap")
-
-            def create(**options):
-                with monkeypatch.context() as patch:  # the server stores nothing
-                    patch.setattr(config_maps.client, "request", lambda *_, **__: {})
-                    config_maps.create({"metadata": {"name": "flags"}}, "shop", **options)
-
-            create(dry_run=True)
-            cluster.check("FLT-THA-001")
-
-            create()
-            with pytest.raises(AssertionError, match="shop/ruler"):
-                cluster.check("FLT-THA-001")
     """)
 
-    result.assert_outcomes(passed=6)
+    result.assert_outcomes(passed=5)
 
 
 def test_a_check_that_returns_a_finding_does_not_pass(run):
