@@ -93,7 +93,7 @@ def state(tool: Tool, check: Any) -> Judge:
 def assert_healthy(tool: Tool, checks: Any, objects: list[Object]) -> None:
     assert [state(tool, check).conclude()[0] for check in checks.CHECKS] == [Verdict.PASSED] * 2
     findings = lint(files.Texts([files.Text("hub.yaml", yaml.safe_dump_all(objects))])).findings
-    assert [finding.seen for finding in findings if finding.severity != "note"] == []
+    assert [finding.message for finding in findings if finding.severity != "note"] == []
 
 
 class Trials:

@@ -381,7 +381,7 @@ def test_pods_are_counted_if_their_owners_may_not_be_read(
     assert "counted" in next(
         r.seen for r in references.replicas(read, 2) if "one-node" in r.subject
     )
-    assert {r.ok for r in spread.placement(read) if "one-node" in r.subject} == {False}
+    assert {r.is_failed for r in spread.placement(read) if "one-node" in r.subject} == {True}
 
 
 @pytest.mark.usefixtures("results")
