@@ -40,4 +40,5 @@ def notify(references: tuple[str, ...]) -> None:
     for delivery in deliveries:
         console.say(str(delivery))
 
-    sys.exit(EnvironmentFailure.exit_code if any(delivery.error for delivery in deliveries) else 0)
+    has_failed = any(delivery.error for delivery in deliveries)
+    sys.exit(EnvironmentFailure.exit_code if has_failed else 0)

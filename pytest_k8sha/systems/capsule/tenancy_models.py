@@ -143,7 +143,12 @@ class CapsuleModel(OperatedModel):
 
         # A quota with scopes limits only some objects.
         unscoped = [quota for quota in quotas if not quota.keys() & {"scopes", "scopeSelector"}]
-        return strictest(limit for quota in unscoped for limit in (quota.get("hard") or {}).items())
+
+        limits: list[tuple[str, str | float]] = []
+        for quota in unscoped:
+            hard = quota.get("hard") or {}
+            limits.extend(hard.items())
+        return strictest(limits)
 
     def is_inherited(self, tenant: Tenant, obj: Object) -> bool:  # noqa: ARG002 - the signature of NamespaceGroups
         return bool(labels_of(obj).keys() & {MANAGED_BY, CREATED_BY, *GENERATED})
