@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Unpack
 
@@ -78,11 +78,14 @@ class Judge:
 
     def add(self, findings: Iterable[Finding]) -> None:
         """Records the findings of a rule."""
-        for finding in findings:
-            if finding.is_failed:
-                self.findings.append(self._with_defaults(finding))
-            else:
-                self.findings.append(_abridged(self.gaps.qualify(finding)))
+        for finding in _yielded(findings):
+            self._record(finding)
+
+    def _record(self, finding: Finding) -> None:
+        if finding.is_failed:
+            self.findings.append(self._with_defaults(finding))
+        else:
+            self.findings.append(_abridged(self.gaps.qualify(finding)))
 
     def _with_defaults(self, finding: Finding) -> Finding:
         return replace(
@@ -217,6 +220,16 @@ def returned_value_error() -> Inconclusive:
     )
 
 
+def _yielded(findings: Iterable[Finding]) -> Iterator[Finding]:
+    """Yields the findings. Raises `Inconclusive` if their generator returns a value, which a loop would discard."""
+    returned = yield from findings  # type: ignore[func-returns-value]
+    if returned is not None:
+        raise Inconclusive(
+            "a generator of findings returned a value, which does not count toward the verdict",
+            remedy="yield each finding, and return nothing",
+        )
+
+
 def described(subject: str, seen: str) -> str:
     """Returns a finding as ``SUBJECT: SEEN``. A failed positive control has no subject that a reader knows."""
     return seen if subject == CONTROL else f"{subject}: {seen}"
@@ -230,8 +243,8 @@ class _ObjectJudge(Judge):
     related: tuple[ObjectRef, ...] = ()
     name: str = ""
 
-    def add(self, findings: Iterable[Finding]) -> None:
-        super().add(map(self._with_objects, findings))
+    def _record(self, finding: Finding) -> None:
+        super()._record(self._with_objects(finding))
 
     def _with_objects(self, finding: Finding) -> Finding:
         if finding.subject == CONTROL:

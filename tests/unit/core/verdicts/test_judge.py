@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from pytest_k8sha.core.errors import ApiError, Inconclusive, NotEvaluated
 from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.core.verdicts.judge import Judge, about
 
 
 def test_zero_subjects_never_pass() -> None:
@@ -25,6 +25,20 @@ def test_a_check_cannot_date_or_accept_its_finding() -> None:
 
     (finding,) = judge.findings
     assert finding.as_dict().keys().isdisjoint({"since", "accepted"})
+
+
+@pytest.mark.parametrize("is_about_an_object", [False, True])
+def test_a_violation_that_a_generator_returns_prevents_a_pass(is_about_an_object) -> None:
+    def rule():
+        yield Finding.passed("bank")
+        return Finding.failed("shop", "it is down")
+
+    judge = Judge()
+    receiver = about(judge, None) if is_about_an_object else judge
+    with pytest.raises(Inconclusive) as raised:
+        receiver.add(rule())
+
+    assert judge.conclude(raised.value)[0] is Verdict.INCONCLUSIVE
 
 
 def test_only_subjects_to_which_the_rule_does_not_apply() -> None:
