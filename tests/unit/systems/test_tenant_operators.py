@@ -6,6 +6,7 @@ import json
 import shutil
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 import yaml
@@ -26,6 +27,7 @@ from pytest_k8sha.models.tenants.discovery.namespace_owners import shared_quota_
 from pytest_k8sha.models.tenants.tenancy_models.registry import Models
 from pytest_k8sha.systems import capsule, hnc, polaris, rancher, tenant_crd
 from pytest_k8sha.systems.capsule.namespace_managers import guards_namespaces
+from pytest_k8sha.systems.capsule.tenancy_models import CapsuleModel
 from pytest_k8sha.systems.hnc import checks as hnc_checks
 from pytest_k8sha.systems.rancher import checks as rancher_checks
 
@@ -326,6 +328,23 @@ def test_a_fix_names_the_operator_that_would_revert_it(
     kind: str, label: str, value: str, source: str
 ) -> None:
     assert managed_by({"kind": kind, "metadata": {"name": "x", "labels": {label: value}}}) == source
+
+
+@pytest.mark.parametrize(
+    ("spec", "total"),
+    [
+        ("{resourceQuotas: {items: [{hard: {pods: 5}}, {hard: {pods: 3}}]}}", {"pods": 3}),
+        ("{resourceQuotas: {scope: Namespace, items: [{hard: {pods: 5}}]}}", {}),
+        ("{resourceQuotas: {items: [{hard: {pods: 5}, scopes: [BestEffort]}]}}", {}),
+        ("{rules: [{quota: [{hard: {pods: 4}}]}]}", {"pods": 4}),
+        ("{rules: [{namespaceSelector: {matchLabels: {a: b}}, quota: [{hard: {pods: 4}}]}]}", {}),
+    ],
+)
+def test_capsule_limits_a_tenant_only_by_quotas_for_all_its_objects(spec, total) -> None:
+    tenant = Mock()
+    tenant.cluster.resource().get.return_value = {"spec": yaml.safe_load(spec)}
+
+    assert CapsuleModel().total_quota(tenant) == total
 
 
 @pytest.mark.parametrize("model", ["capsule", "hnc", "rancher"])
