@@ -125,8 +125,8 @@ class Finding(Conclusion):
     """The team that owns the object, where it differs from the owner of the namespace."""
     fix: Fix | None = dataclasses.field(default=None, compare=False)
     targets: tuple[str, ...] = ()
-    """For open connections, each workload with its open ports: ``shop/db: TCP 5432``. For an Ingress, each broken
-    route. Not part of the identity."""
+    """For open connections, each workload with its open ports: ``shop/db: TCP 5432``. For an Ingress or a route of the
+    Gateway API, each broken host and path. Not part of the identity."""
     object: ObjectRef | None = dataclasses.field(default=None, compare=False)
     related: tuple[ObjectRef, ...] = dataclasses.field(default=(), compare=False)
     """Other objects that are involved, such as the workloads of a budget, or the binding that grants a permission."""

@@ -34,7 +34,7 @@ becomes a problem. One for something that is broken lists its `findings`, and co
 An exception for a finding has `check`, `subject` (* stands for any text), and the cause `code` or else the
 text in `cause`. `uid` ties it to the cluster whose kube-system has that uid. It also covers what remains when
 the finding narrows. For open connections, `targets` has the workloads and ports, and the tenants that had no
-access, as `except from tenant NAME`. For an Ingress, it has the broken routes.
+access, as `except from tenant NAME`. For an Ingress or a route, it has the broken hosts and paths.
 
 An exception that matches nothing is listed as unused, unless its check did not run.
 """

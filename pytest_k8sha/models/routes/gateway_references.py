@@ -3,17 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import chain
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive
-from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.finding import ROUTE, Finding
 from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.kubernetes.conditions import is_condition_outdated
 from pytest_k8sha.core.kubernetes.objects import namespace_of
 from pytest_k8sha.core.kubernetes.ports import protocol_of
 from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.core.text import listed
 from pytest_k8sha.models.routes.gateways import (
     GROUP,
     PARENTS,
@@ -23,6 +24,7 @@ from pytest_k8sha.models.routes.gateways import (
     intersection,
     mapping,
     mappings,
+    rule_addresses,
 )
 from pytest_k8sha.models.workloads.model import subject
 
@@ -49,10 +51,13 @@ class _Findings:
     """Creates the results for one object."""
 
     obj: Object
+    addresses: tuple[str, ...] = ()
+    """The hosts and paths that a failure affects, if that is only a part of a route."""
 
     def failed(self, code: str, observation: str, remedy: str, field: str) -> Finding:
+        targets = tuple(ROUTE + address for address in self.addresses)
         return Finding.failed(
-            self.obj, observation, rule=RULE, remedy=remedy, field=field, code=code
+            self.obj, observation, rule=RULE, remedy=remedy, field=field, code=code, targets=targets
         )
 
     def skipped(self, part: object, reason: str) -> Finding:
@@ -83,13 +88,23 @@ class _Findings:
 
     def conclude(self, results: Iterable[Finding], passed: str) -> Iterator[Finding]:
         """The distinct results, and a passing one unless one of them has failed or is inconclusive."""
-        distinct: dict[tuple[str, str], Finding] = {}
-        for result in results:
-            distinct.setdefault((result.subject, result.code or result.seen), result)
+        by_problem = grouped(((each.subject, each.code or each.seen), each) for each in results)
+        distinct = [_merged(same) for same in by_problem.values()]
 
-        yield from distinct.values()
-        if not any(result.is_failed or result.is_inconclusive for result in distinct.values()):
+        yield from distinct
+        if not any(result.is_failed or result.is_inconclusive for result in distinct):
             yield Finding.passed(self.obj, passed, rule=RULE)
+
+
+def _merged(same: list[Finding]) -> Finding:
+    """Returns one finding for a problem that several rules of a route can have."""
+    first = same[0]
+    targets = sorted({target for finding in same for target in finding.targets})
+    seen = first.seen
+    if len(targets) > 1:
+        addresses = [target.removeprefix(ROUTE) for target in targets]
+        seen += f"; this affects {listed(addresses)}"
+    return replace(first, seen=seen, targets=tuple(targets))
 
 
 def references(gateways: GatewayObjects, *, live: bool = True) -> Iterator[Finding]:
@@ -132,7 +147,7 @@ def _check_route(gateways: GatewayObjects, route: Object, *, live: bool) -> Iter
         if is_in_spec or not current:
             results += _check_conditions(route, status, str(parent), ignored)
 
-    backend_names = {str(ref.get("name")) for _, ref in _backend_refs(route)}
+    backend_names = {str(ref.get("name")) for _, _, ref in _backend_refs(route)}
     names = ", ".join(sorted(backend_names)) or "no backend"
     note = "; no controller has reported its status" if live and not statuses else ""
     return _Findings(route).conclude(results, f"routes to {names}{note}")
@@ -220,27 +235,29 @@ def _not_attached(
     return finding
 
 
-def _backend_refs(route: Object) -> Iterator[tuple[str, Object]]:
-    """The backends that receive requests or mirrored requests, with their fields."""
+def _backend_refs(route: Object) -> Iterator[tuple[Object, str, Object]]:
+    """Yields the rule, the field and the reference of each backend that receives requests or mirrored requests."""
     for number, rule in enumerate(mappings(mapping(route, "spec"), "rules")):
         field = f"spec.rules[{number}]"
         numbered = enumerate(mappings(rule, "backendRefs"))
         refs = [(f"{field}.backendRefs[{i}]", ref) for i, ref in numbered if ref.get("weight") != 0]
-        yield from refs
+        for path, ref in refs:
+            yield rule, path, ref
+
         for path, owner in [(field, rule), *refs]:
             for index, rule_filter in enumerate(mappings(owner, "filters")):
                 mirror = mapping(rule_filter, "requestMirror", "backendRef")
                 if mirror:
-                    yield f"{path}.filters[{index}].requestMirror.backendRef", mirror
+                    yield rule, f"{path}.filters[{index}].requestMirror.backendRef", mirror
 
 
 def _check_backends(gateways: GatewayObjects, route: Object) -> Iterator[Finding]:
     """Checks that each Service of a route exists, has the port, and may be referred to."""
-    findings = _Findings(route)
     parents = mappings(mapping(route, "spec"), "parentRefs")
     # In a mesh, where the parent is a Service, a backend in another namespace needs no ReferenceGrant.
     mesh = bool(parents) and all(ref.get("kind", "Gateway") not in PARENTS for ref in parents)
-    for field, ref in _backend_refs(route):
+    for rule, field, ref in _backend_refs(route):
+        findings = _Findings(route, rule_addresses(route, rule))
         target = Reference.of(ref, route, "", "Service")
         if (target.group, target.kind) != ("", "Service"):
             yield findings.skipped(

@@ -61,6 +61,24 @@ def hostnames(route: Object) -> list[str]:
     return [str(name) for name in _items(mapping(route, "spec"), "hostnames")] or [""]
 
 
+def rule_addresses(route: Object, rule: Object) -> tuple[str, ...]:
+    """Returns each host and path for which a rule of a route takes requests, such as ``shop.example.com/cart``."""
+    # The API server gives a rule without matches one for all paths.
+    paths = [_path_of(match) for match in mappings(rule, "matches")] or ["/"]
+    return tuple(host + path for host in hostnames(route) for path in paths)
+
+
+def _path_of(match: Object) -> str:
+    """Returns the path that a match of an HTTPRoute or a GRPCRoute selects."""
+    grpc_method = mapping(match, "method")
+    if grpc_method:
+        return f"/{grpc_method.get('service', '*')}/{grpc_method.get('method', '*')}"
+
+    path = mapping(match, "path")
+    value = str(path.get("value") or "/")
+    return f"{value} (exact)" if path.get("type") == "Exact" else value
+
+
 def matches(pattern: str, host: str) -> bool:
     """Whether a host name or wildcard includes another one. A wildcard stands for one or more labels."""
     return pattern in {"", host} or (pattern.startswith("*.") and host.endswith(pattern[1:]))

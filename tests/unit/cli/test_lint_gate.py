@@ -330,7 +330,7 @@ def test_another_unreadable_file_is_no_rename() -> None:
     assert new(".", "--since", "HEAD", *BROKEN, code=1) == [("b.yaml", "LNT-001")]
 
 
-def write_broken_routes(*paths: str) -> None:
+def write_broken_ingress(*paths: str) -> None:
     routes = [
         {
             "path": path,
@@ -348,7 +348,26 @@ def write_broken_routes(*paths: str) -> None:
     write("app.yaml", *workload(), ingress)
 
 
-def test_a_further_broken_route_is_new() -> None:
+def write_broken_http_route(*paths: str) -> None:
+    rules = [
+        {"matches": [{"path": {"value": path}}], "backendRefs": [{"name": "web", "port": 99}]}
+        for path in paths
+    ]
+    route = {
+        "apiVersion": "gateway.networking.k8s.io/v1",
+        "kind": "HTTPRoute",
+        "metadata": {"name": "web", "namespace": "shop"},
+        "spec": {"parentRefs": [{"name": "edge"}], "hostnames": ["shop.test"], "rules": rules},
+    }
+    write("app.yaml", *workload(), route)
+
+
+@pytest.fixture(params=[write_broken_ingress, write_broken_http_route])
+def write_broken_routes(request):
+    return request.param
+
+
+def test_a_further_broken_route_is_new(write_broken_routes) -> None:
     write_broken_routes("/old", "/older")
     Path("../lint.json").write_text(json.dumps(linted(".", code=1)))
     write_broken_routes("/older")
@@ -357,15 +376,19 @@ def test_a_further_broken_route_is_new() -> None:
     assert new(".", "--baseline", "../lint.json", code=1) == [("app.yaml", "AVL-SEL-002")]
 
 
-@pytest.mark.parametrize(("what", "code"), [("--all", 1), ("missing-backend", 0)])
-def test_only_an_exception_for_the_cause_covers_a_further_broken_route(
-    what: str, code: int
-) -> None:
+def test_accepting_all_covers_no_further_broken_route(write_broken_routes) -> None:
     write_broken_routes("/old")
-    assert "cannot accept" not in k8sha("accept", what, "--lint", "app.yaml", *TERMS)
+    assert "cannot accept" not in k8sha("accept", "--all", "--lint", "app.yaml", *TERMS)
     k8sha("lint", "app.yaml", *BROKEN)
     write_broken_routes("/old", "/")
-    k8sha("lint", "app.yaml", *BROKEN, code=code)
+    k8sha("lint", "app.yaml", *BROKEN, code=1)
+
+
+def test_an_exception_for_the_cause_covers_a_further_broken_route() -> None:
+    write_broken_ingress("/old")
+    k8sha("accept", "missing-backend", "--lint", "app.yaml", *TERMS)
+    write_broken_ingress("/old", "/")
+    k8sha("lint", "app.yaml", *BROKEN)
 
 
 def test_accepting_all_covers_no_further_broken_port() -> None:
