@@ -65,7 +65,9 @@ class MysqlDatabase(RestorableDatabase):
     def dump_scripts(self, member: str) -> DumpScripts:
         server = Server(self.cluster, self.namespace, member, self.container(member), self.login)
         with MysqlClient.of(server, CONNECT, STATEMENT_TIMEOUT) as sql:
-            [_, (case, page)] = sql("SELECT @@lower_case_table_names, @@innodb_page_size")
+            [settings] = sql.rows("SELECT @@lower_case_table_names, @@innodb_page_size")
+
+        case, page = settings.values()
         return DumpScripts(
             inspect=INSPECT,
             start=f"options='--lower-case-table-names={int(case)} --innodb-page-size={int(page)}'{START}",
@@ -90,8 +92,6 @@ class MysqlDatabase(RestorableDatabase):
 
 def read_digests(sql: MysqlClient, database: str, like: Mapping[str, Table]) -> dict[str, Table]:
     """Returns the digest of each table of ``database``, or of all databases, by SCHEMA.TABLE."""
-    [_, (version,)] = sql("SELECT @@version")  # the first row has the names of the columns
-    is_mariadb = "mariadb" in version.lower()
     sql("SET time_zone = '+00:00', sql_mode = '', group_concat_max_len = 4194304")
     if sql("SHOW VARIABLES LIKE 'information_schema_stats_expiry'"):
         sql("SET information_schema_stats_expiry = 0")  # otherwise UPDATE_TIME may be a day old
@@ -102,6 +102,10 @@ def read_digests(sql: MysqlClient, database: str, like: Mapping[str, Table]) -> 
 
     keys = [key for key in map(_key, sql.rows(_TABLES)) if database in {"", key[0]}]
     tables = {key: _digest(sql, key, columns[key], like.get(".".join(key))) for key in keys}
+
+    [server] = sql.rows("SELECT @@version AS version")
+    is_mariadb = "mariadb" in server["version"].lower()
+
     # The times are read last, so that they cover every write that a digest has seen.
     for row in sql.rows(_TABLES):
         if _key(row) in tables and row["created"] != "NULL":
