@@ -3,22 +3,28 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
 from pytest_k8sha.checks.mutants import Mutant
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.core.settings import bundled
 
+WORKLOADS = bundled("fixtures", "workloads")
+
 
 def renamed(
-    mutant: Mutant, names: tuple[str, ...], space: str, values: dict[str, str]
+    mutant: Mutant,
+    names: tuple[str, ...],
+    space: str,
+    values: dict[str, str],
+    folder: Path = WORKLOADS,
 ) -> list[dict[str, Any]]:
     """A set-up that lives beside others in one namespace: its objects of these names, and the claims that it mounts,
-    bear the mutant's name as well."""
+    bear the mutant's name as well. ``folder`` has the mutant's base."""
     found = []
-    for one in mutant.changed(
-        manifests.load([bundled("fixtures", "workloads") / f"{mutant.base}.yaml"], values)
-    ):
+    base = manifests.load([folder / f"{mutant.base}.yaml"], values)
+    for one in mutant.changed(base):
         if one["metadata"]["name"] not in names:
             continue
         one["metadata"] = {

@@ -162,8 +162,9 @@ def vault(kind_cluster: Cluster, postgres_image: str) -> Iterator[Vault]:
         for statement in ROWS.split(";"):
             sql(statement.strip())
     found = Vault(cluster, space, database)
+    values = {"postgres": postgres_image}
     for mutant in (GOOD, *MUTANTS.values()):
-        for one in renamed(mutant, ("backup", "dumps"), space, {"postgres": postgres_image}):
+        for one in renamed(mutant, ("backup", "dumps"), space, values, POSTGRES_SYSTEM.fixtures):
             status = one.pop("status", None)
             if one["kind"] == "CronJob":  # its real controller runs none of them while the tests do
                 one["spec"]["schedule"] = f"15 {(clock.wall().hour + 12) % 24} * * *"
