@@ -13,7 +13,9 @@ from pytest_k8sha.clusters.spec import ClusterSpec, TenantSpec
 from pytest_k8sha.core.settings import ENVIRONMENT
 from pytest_k8sha.core.tables import markdown_table
 from pytest_k8sha.drills import spec as drill
+from pytest_k8sha.experiments.faults import selection
 from pytest_k8sha.experiments.faults import spec as experiment
+from pytest_k8sha.experiments.faults.network.other_side import OtherSide
 from pytest_k8sha.models.tenants.tenancy_models.registry import Models
 from pytest_k8sha.plugin.options import add_options
 from pytest_k8sha.whatif.plugin import hooks as whatif
@@ -24,10 +26,10 @@ if TYPE_CHECKING:
 
 EXPERIMENT_PARTS: dict[str, type[BaseModel]] = {
     "Experiment `spec`": experiment.Spec,
-    "Experiment `members`": experiment.Members,
-    "Experiment `nodes`": experiment.Nodes,
-    "Experiment `pods`": experiment.Pods,
-    "Experiment `from`": experiment.OtherSide,
+    "Experiment `members`": selection.Members,
+    "Experiment `nodes`": selection.Nodes,
+    "Experiment `pods`": selection.Pods,
+    "Experiment `from`": OtherSide,
     "Experiment `calls`": experiment.Calls,
     "Experiment `manifest`": experiment.Manifest,
     "Experiment `measure`": experiment.Measure,

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Self, cast
 from filelock import FileLock
 
 from pytest_k8sha.clusters.capabilities import Capabilities, probe
-from pytest_k8sha.clusters.faults import InjectedFault, journalled
+from pytest_k8sha.clusters.faults import InjectedFault, JournalledFaults
 from pytest_k8sha.clusters.journalled_storage import JournalledStorage
 from pytest_k8sha.clusters.kube import foreign_requests, kubeconfig
 from pytest_k8sha.clusters.kube.client import Client
@@ -51,7 +51,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.discovery import Kind
     from pytest_k8sha.clusters.kube.etcd import Etcd
     from pytest_k8sha.clusters.kube.resources import Resource
-    from pytest_k8sha.clusters.providers.base import ClusterState, Faults, Issuer, Provider, Storage
+    from pytest_k8sha.clusters.providers.base import ClusterState, Issuer, Provider, Storage
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.safety.journal import Journal
 
@@ -268,7 +268,7 @@ class ConnectedCluster(Verbs):
         return self.client.resource(api_version, kind)
 
     @cached_property
-    def faults(self) -> Faults:
+    def faults(self) -> JournalledFaults:
         """The provider's faults on nodes and on the control plane. The caller undoes them::
 
             cluster.faults.freeze("kube-scheduler")
@@ -291,7 +291,7 @@ class ConnectedCluster(Verbs):
                 f"the impact ceiling of {self.name} is {self.ceiling}; faults need disrupt"
             )
 
-        return journalled(self.name, faults, self.guard.journal, self.injected_faults)
+        return JournalledFaults(self.name, faults, self.guard.journal, self.injected_faults)
 
     @cached_property
     def injected_faults(self) -> list[InjectedFault]:

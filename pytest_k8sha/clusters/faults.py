@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
-import inspect
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, NamedTuple, cast
+from typing import TYPE_CHECKING, cast
 
-from pytest_k8sha.clusters.providers.base import Faults, SupportsPartitions
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import ObjectRef
 
 if TYPE_CHECKING:
+    from pytest_k8sha.clusters.providers.base import (
+        Address,
+        Faults,
+        SupportsPartitions,
+    )
     from pytest_k8sha.core.safety.journal import Journal
 
 
@@ -23,93 +27,150 @@ class InjectedFault:
     at: float = field(default_factory=clock.now)
 
 
-class _Target(NamedTuple):
-    """The journal's name for a fault's target, and the methods of `Faults` that inject and undo its faults."""
-
-    name: str
-    inject: tuple[str, ...]
-    undo: tuple[str, ...] = ()
-
-
-_TARGETS = (
-    _Target("heartbeat of {node}", ("stop_heartbeat",), ("resume_heartbeat",)),
-    _Target("kubelet of {node}", ("stop_kubelet",), ("start_kubelet",)),
-    # The kubelet starts a killed container again by itself.
-    _Target(
-        "container {container} on {node}",
-        ("kill_container", "freeze_container"),
-        ("kill_container", "thaw_container"),
-    ),
-    _Target("network of {node} {pod}", ("partition",), ("rejoin",)),
-    _Target("{component}", ("stop", "kill", "freeze"), ("start", "thaw")),
-    _Target("links of {component}", ("cut", "delay"), ("mend",)),
-    _Target("certificate of {component}", ("certify",)),
-    _Target("space of {component}", ("fill",), ("relieve",)),
-)
-
-
-def journalled(
-    cluster: str, faults: Faults, journal: Journal | None, injected: list[InjectedFault]
-) -> Faults:
-    """Wraps the faults so that a ``journal`` has each before its injection, and ``injected`` after it."""
-    return cast("Faults", JournalledFaults(cluster, faults, journal, injected))
-
-
 class JournalledFaults:
-    """The faults of one cluster, with every method of `pytest_k8sha.clusters.providers.base.Faults`."""
+    """The `Faults` of a cluster's provider. The ``journal`` has each fault from before its injection until it is
+    undone. ``injected`` gets those on nodes and on the control plane; an experiment adds those on pods."""
 
     def __init__(
-        self, cluster: str, faults: Faults, journal: Journal | None, injected: list[InjectedFault]
+        self, cluster: str, provider: Faults, journal: Journal | None, injected: list[InjectedFault]
     ) -> None:
-        self._injected = injected
+        self.provider = provider
         self._cluster = cluster
-        self._faults = faults
         self._journal = journal
+        self._injected = injected
         self._open: dict[tuple[str, int], list[int]] = {}
 
-    def __getattr__(self, name: str) -> Any:
-        """Returns a method of the provider's faults. One of `_TARGETS` is wrapped, so that it opens
-        a journal entry before it injects a fault, and closes the target's entries after it undoes
-        one.
-        """
-        method = getattr(self._faults, name)
-        target = next(
-            (target for target in _TARGETS if name in (*target.inject, *target.undo)), None
-        )
-        if target is None:
-            return method
+    def begin(self, on: str, member: int = 0) -> None:
+        """Journals a fault that the provider's ``heal`` undoes. ``on`` names its target."""
+        if self._journal:
+            number = self._journal.intent("fault", cluster=self._cluster, on=on, member=member)
+            self._open.setdefault((on, member), []).append(number)
 
-        # The protocol's signature gives names to the arguments, which fill the target's name.
-        signature = inspect.signature(
-            getattr(Faults, name, None) or getattr(SupportsPartitions, name)
-        )
-
-        def call(*args: Any, **kwargs: Any) -> Any:
-            arguments = signature.bind(self, *args, **kwargs).arguments
-            on = target.name.format_map(arguments)
-            member = arguments.get("member", 0)
-            if self._journal and name in target.inject:
-                number = self._journal.intent("fault", cluster=self._cluster, on=on, member=member)
-                self._open.setdefault((on, member), []).append(number)
-
-            result = method(*args, **kwargs)
-            if name in target.inject:
-                self._note(arguments)
-            if self._journal and name in target.undo:
-                self._journal.gone(self._open.pop((on, member), []))
-            return result
-
-        return call
-
-    def _note(self, arguments: Mapping[str, Any]) -> None:
-        """Logs a fault on the control plane or on a node. One on a pod is logged by its experiment."""
-        if "component" in arguments:
-            self._injected.append(InjectedFault())
-        elif not (arguments.get("container") or arguments.get("pod")):
-            self._injected.append(InjectedFault([ObjectRef("Node", arguments["node"])]))
+    def end(self, on: str, member: int = 0) -> None:
+        """Journals that the faults on a target are undone."""
+        if self._journal:
+            self._journal.gone(self._open.pop((on, member), []))
 
     def heal(self) -> None:
-        self._faults.heal()
-        if self._journal:
-            self._journal.gone([number for numbers in self._open.values() for number in numbers])
-        self._open.clear()
+        self.provider.heal()
+        for on, member in list(self._open):
+            self.end(on, member)
+
+    # Nodes
+
+    @contextmanager
+    def _on_node(self, on: str, node: str) -> Iterator[None]:
+        self.begin(on)
+        yield
+        self._injected.append(InjectedFault([ObjectRef("Node", node)]))
+
+    def stop_heartbeat(self, node: str) -> None:
+        with self._on_node(f"heartbeat of {node}", node):
+            self.provider.stop_heartbeat(node)
+
+    def resume_heartbeat(self, node: str) -> None:
+        self.provider.resume_heartbeat(node)
+        self.end(f"heartbeat of {node}")
+
+    def stop_kubelet(self, node: str) -> None:
+        with self._on_node(f"kubelet of {node}", node):
+            self.provider.stop_kubelet(node)
+
+    def start_kubelet(self, node: str) -> None:
+        self.provider.start_kubelet(node)
+        self.end(f"kubelet of {node}")
+
+    def partition(self, node: str, pod: str, addresses: Sequence[Address]) -> None:
+        self.begin(f"network of {node} {pod}")
+        cast("SupportsPartitions", self.provider).partition(node, pod, addresses)
+        if not pod:
+            self._injected.append(InjectedFault([ObjectRef("Node", node)]))
+
+    def reaches(self, node: str, pod: str, addresses: Sequence[Address]) -> list[Address]:
+        return cast("SupportsPartitions", self.provider).reaches(node, pod, addresses)
+
+    def rejoin(self, node: str, pod: str) -> None:
+        cast("SupportsPartitions", self.provider).rejoin(node, pod)
+        self.end(f"network of {node} {pod}")
+
+    # Containers
+
+    def kill_container(self, node: str, container: str) -> None:
+        # The kubelet starts it again by itself, and a freeze has ended with its processes.
+        self.provider.kill_container(node, container)
+        self.end(f"container {container} on {node}")
+
+    def freeze_container(self, node: str, container: str) -> None:
+        self.begin(f"container {container} on {node}")
+        self.provider.freeze_container(node, container)
+
+    def is_frozen(self, node: str, container: str) -> bool:
+        return self.provider.is_frozen(node, container)
+
+    def thaw_container(self, node: str, container: str) -> None:
+        self.provider.thaw_container(node, container)
+        self.end(f"container {container} on {node}")
+
+    # The control plane
+
+    @contextmanager
+    def _on_member(self, on: str, member: int) -> Iterator[None]:
+        self.begin(on, member)
+        yield
+        self._injected.append(InjectedFault())
+
+    def stop(self, component: str, member: int = 0) -> None:
+        with self._on_member(component, member):
+            self.provider.stop(component, member)
+
+    def kill(self, component: str, member: int = 0) -> tuple[float, float] | None:
+        with self._on_member(component, member):
+            return self.provider.kill(component, member)
+
+    def start(self, component: str, member: int = 0) -> None:
+        self.provider.start(component, member)
+        self.end(component, member)
+
+    def freeze(self, component: str, member: int = 0) -> None:
+        with self._on_member(component, member):
+            self.provider.freeze(component, member)
+
+    def thaw(self, component: str, member: int = 0) -> None:
+        self.provider.thaw(component, member)
+        self.end(component, member)
+
+    def cut(self, component: str, member: int = 0) -> None:
+        with self._on_member(f"links of {component}", member):
+            self.provider.cut(component, member)
+
+    def delay(self, component: str, member: int, seconds: float) -> None:
+        with self._on_member(f"links of {component}", member):
+            self.provider.delay(component, member, seconds)
+
+    def mend(self, component: str, member: int = 0) -> None:
+        self.provider.mend(component, member)
+        self.end(f"links of {component}", member)
+
+    def certify(self, component: str, member: int, seconds: float) -> None:
+        with self._on_member(f"certificate of {component}", member):
+            self.provider.certify(component, member, seconds)
+
+    def fill(self, component: str, member: int = 0) -> None:
+        with self._on_member(f"space of {component}", member):
+            self.provider.fill(component, member)
+
+    def relieve(self, component: str, member: int = 0) -> None:
+        self.provider.relieve(component, member)
+        self.end(f"space of {component}", member)
+
+    def halted(self, component: str, member: int = 0) -> bool:
+        return self.provider.halted(component, member)
+
+    def member_of(self, identity: str) -> int | None:
+        return self.provider.member_of(identity)
+
+    def running(self, component: str) -> tuple[int, ...]:
+        return self.provider.running(component)
+
+    def instance(self, component: str, member: int = 0) -> str:
+        return self.provider.instance(component, member)

@@ -19,7 +19,8 @@ from pydantic import (
 )
 
 from pytest_k8sha.core.plan_file import Date, PlanModel, plain_text
-from pytest_k8sha.experiments.faults.spec import Seconds, Spec
+from pytest_k8sha.experiments.faults.selection import Seconds
+from pytest_k8sha.experiments.faults.spec import Spec
 from pytest_k8sha.experiments.probes.steady_query import SteadyQuery
 
 KINDS = (

@@ -11,14 +11,15 @@ from pytest_k8sha.experiments.faults.engines.nodes import NodesEngine, node_faul
 from pytest_k8sha.experiments.faults.engines.partition import PartitionEngine, provider_partitions
 from pytest_k8sha.experiments.faults.engines.pods import PodsEngine
 from pytest_k8sha.experiments.faults.faults import pod_fault_spec
+from pytest_k8sha.experiments.faults.network.other_side import OtherSide
 from pytest_k8sha.experiments.faults.preflight import runs
-from pytest_k8sha.experiments.faults.spec import ExperimentSpec, OtherSide
 from pytest_k8sha.models.nodes.node_roles import is_control_plane
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.experiments.databases.operators import Database
     from pytest_k8sha.experiments.faults.engine import ChaosEngine
+    from pytest_k8sha.experiments.faults.spec import ExperimentSpec
 
 KILL = "container-kill"
 FREEZE = "freeze"

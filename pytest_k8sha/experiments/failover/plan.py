@@ -31,7 +31,7 @@ from pytest_k8sha.core.network import http_request
 from pytest_k8sha.core.plan_file import PlanModel, Seconds, WholeSeconds
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.yaml_io.models import load as typed
-from pytest_k8sha.experiments.faults.spec import Percent
+from pytest_k8sha.experiments.faults.selection import Percent
 
 if TYPE_CHECKING:
     from contextlib import AbstractContextManager

@@ -25,10 +25,11 @@ from pytest_k8sha.core.errors import (
     WaitTimeout,
 )
 from pytest_k8sha.core.model import Impact, ObjectRef
-from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.core.wait import eventually, wait_at_most
 from pytest_k8sha.experiments.faults import preflight
 from pytest_k8sha.experiments.faults.engine import ChaosEngine, Observation, Plan, Target
 from pytest_k8sha.experiments.faults.lock import ClusterLock
+from pytest_k8sha.experiments.probes import fault_events
 from pytest_k8sha.experiments.probes.outage import Fault
 
 if TYPE_CHECKING:
@@ -151,6 +152,15 @@ class Report:
         }
 
 
+_running: list[Experiment] = []
+"""The experiments of this process whose faults are in effect, the outermost first."""
+
+
+def running_on(cluster: ConnectedCluster) -> list[Experiment]:
+    """Returns the experiments whose faults are in effect on a cluster, the outermost first."""
+    return [experiment for experiment in _running.copy() if experiment.cluster.name == cluster.name]
+
+
 class Experiment:
     """Runs one fault on one cluster: chooses its targets, injects it, measures its effect, and undoes it::
 
@@ -162,8 +172,8 @@ class Experiment:
     injection. After that, the fault is undone as soon as ``abort`` is true or has no data. ``manual_abort`` is a manual
     abort, which works at any time. ``on_phase`` is called when each phase begins and ends.
 
-    ``folder`` holds the lock files, and defaults to the user's state folder. ``within`` is a lock that is already held,
-    or an enclosing experiment that holds it.
+    ``folder`` holds the lock files, and defaults to the user's state folder. Experiments nest: one that
+    starts in the block of another shares its lock. In another thread, it needs that lock or experiment as ``within``.
 
     A file lock excludes other processes on this machine, and the Lease ``kube-system/k8sha-experiment`` excludes other
     machines. Another run can take the Lease only if its holder was suspended for longer than all phase deadlines plus
@@ -194,6 +204,11 @@ class Experiment:
         self._within = within
         self._undone_early = False
         self._plan: Plan | None = None
+        self._enclosing: Experiment | None = None
+        """The experiment whose fault may keep the pods of this one from being ready."""
+        self._was_steady = False
+        self._nested: list[Experiment] = []
+        """The experiments that have ended inside this one. Their steady state is due with this one's."""
         self.report = Report(spec.name, spec.title)
 
     @property
@@ -245,6 +260,10 @@ class Experiment:
         """
         self.report = Report(self.spec.name, self.spec.title)
         self._undone_early = False
+        self._nested = []
+        has_pods_as_targets = not (self.spec.spec.members or self.spec.spec.nodes)
+        enclosing = running_on(self.cluster) if has_pods_as_targets else []
+        self._enclosing = enclosing[-1] if enclosing else None
         require_ceiling(self.cluster)  # before the lock, because creating it changes the cluster
 
         with self._lock():
@@ -253,6 +272,7 @@ class Experiment:
 
             # From here on, the fault is undone whatever happens: a failed injection may have changed something too.
             first_error: BaseException | None = None
+            _running.append(self)
             try:
                 self._inject(plan)
                 self._prove(plan)
@@ -263,7 +283,37 @@ class Experiment:
                 first_error = error
                 raise
             finally:
+                _running.remove(self)
                 self._undo(plan, first_error)
+
+    @contextmanager
+    def announced(
+        self, name: str = "", *, is_block: bool = True, loses_cluster: bool = False
+    ) -> Iterator[fault_events.FaultEvent]:
+        """Like `running`, and puts the fault on the timelines of the running measurements, under ``name``. After the
+        block, the fault stays until they have seen the service recover, or miss its objective.
+
+        Without ``is_block``, the fault has a duration of its own.
+
+        :meta private:
+        """
+        spec = self.spec.spec
+        name = name or f"{self.spec.name}: {self.spec.title}"
+        announcement = fault_events.announced(self.cluster.name, name, loses_cluster=loses_cluster)
+        with announcement as event, self.running():
+            event.lasts = self.lasts
+            event.is_block = is_block
+            event.is_graceful = spec.is_graceful
+
+            # A controller injects a manifest, and the evictions follow a cordon, some time after our request.
+            began, ended = self.report.injected
+            is_deferred = spec.manifest is not None or spec.action == "drain"
+            event.injected(began, clock.now() if is_deferred else ended)
+            try:
+                yield event
+                event.before_undo()
+            finally:
+                event.fault.undone = clock.now()
 
     def _run_preflight(self) -> Plan:
         with self._phase("preflight") as phase:
@@ -279,6 +329,8 @@ class Experiment:
         with self._phase("steady before") as phase:
             steady = self._wait_for(self._can_inject, SETTLE, "the steady state before the fault")
             phase.said = steady.seen
+            if self._enclosing:
+                self._was_steady = self.engine.steady(self.spec).holds is True
 
     def _inject(self, plan: Plan) -> None:
         with self._phase("inject") as phase:
@@ -361,9 +413,9 @@ class Experiment:
         return ClusterLock(self.cluster, self.spec.name, duration, folder=self._folder)
 
     def _is_steady(self, since: float | None = None) -> Observation:
-        """Observes the steady state of the engine, the caller and the spec. The queries of the spec accept only samples
+        """Observes the steady state of the targets, the caller and the spec. The spec's queries accept only samples
         from after ``since``."""
-        observations = [self.engine.steady(self.spec)]
+        observations = [self._are_targets_steady()]
         if self._steady is not None:
             observations.append(self._steady())
         for query in self.spec.spec.steady_state:
@@ -372,6 +424,13 @@ class Experiment:
         if len(observations) == 1:
             return observations[0]
         return Observation.all_of(observations)
+
+    def _are_targets_steady(self) -> Observation:
+        if self._enclosing:
+            return Observation(holds=True, seen=f"{self._enclosing.spec.name} is in effect")
+
+        experiments = [self, *self._nested]
+        return Observation.all_of([each.engine.steady(each.spec) for each in experiments])
 
     def _can_inject(self) -> Observation:
         """Whether the state is steady and the abort condition is false. A degraded service gets no additional fault."""
@@ -452,6 +511,17 @@ class Experiment:
     def _wait_until_steady(self) -> str:
         undone = clock.now()
         timeout = self.spec.spec.recover_within
+        if self._enclosing:
+            # The enclosing fault may keep the pods from returning, so only its end can tell that they do not.
+            self._enclosing._nested += [self, *self._nested]  # noqa: SLF001 - the same class
+            if self._was_steady:
+                goal = f"the steady state after {self.spec.title}"
+                wait_at_most(
+                    lambda: self.engine.steady(self.spec).holds is True,
+                    goal=goal,
+                    timeout=min(timeout, SETTLE),
+                )
+
         return self._wait_for(
             lambda: self._is_steady(undone), timeout, "the steady state after the fault"
         ).seen

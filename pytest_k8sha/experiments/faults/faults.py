@@ -8,11 +8,12 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.experiments.faults.engines.nodes import NodesEngine, node_fault_spec
 from pytest_k8sha.experiments.faults.engines.pods import PodsEngine
 from pytest_k8sha.experiments.faults.experiment import Experiment
-from pytest_k8sha.experiments.faults.spec import ExperimentSpec, OtherSide, experiment_spec
+from pytest_k8sha.experiments.faults.spec import ExperimentSpec, experiment_spec
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.experiments.faults.engine import ChaosEngine
+    from pytest_k8sha.experiments.faults.network.other_side import OtherSide
 
 CHECK_RISKS = ("outage", "budget", "foreign")
 """The preflight risks that a check accepts. It targets the user's workloads, and itself reports outages and

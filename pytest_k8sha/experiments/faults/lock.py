@@ -1,4 +1,4 @@
-"""Allows one experiment at a time on a cluster, because the effects of concurrent faults cannot be separated.
+"""Allows one test at a time to inject faults, because the effects of unrelated faults cannot be separated.
 
 A Lease excludes other machines, and a file lock excludes other processes on this one. The Lease is labelled with the
 run and journalled, so `k8sha recover` removes it if the process was killed. Otherwise it expires. The process keeps
@@ -38,8 +38,8 @@ _RETRY_INTERVAL = 1.0
 NAMESPACE = "kube-system"
 NAME = "k8sha-experiment"
 
-_held: dict[Path, str] = {}
-"""The experiments for which this process holds a lock, by its file."""
+_held: dict[Path, tuple[str, threading.Thread]] = {}
+"""The experiment for which this process holds a lock, and its thread, by the lock's file."""
 
 
 class Locked(EnvironmentFailure):
@@ -48,7 +48,7 @@ class Locked(EnvironmentFailure):
 
 class ClusterLock:
     """A context manager that locks a cluster for one experiment. If the process dies, the lock expires after
-    ``seconds``. An expired lock is taken over.
+    ``seconds``. An expired lock is taken over. The thread that holds the lock can enter it again, so its faults nest.
 
     Raises `Locked` if another experiment holds the lock, `ApiError` or `TransportError`.
     """
@@ -72,8 +72,14 @@ class ClusterLock:
         self._stack = ExitStack()
 
     def __enter__(self) -> Self:
+        # The file is named after the uid of kube-system, since a cluster may have several names.
+        cluster_uid = self._cluster.client.get(f"/api/v1/namespaces/{NAMESPACE}")["metadata"]["uid"]
+        path = self._folder / f"{cluster_uid}.lock"
+        if self._is_held_by_this_thread(path):
+            return self
+
         with ExitStack() as stack:
-            self._lock_file(stack)
+            self._lock_file(path, stack)
             self._acquire_lease()
             stack.callback(self._release)
             renewer = threading.Thread(target=self._renew, name="k8sha-lock", daemon=True)
@@ -86,17 +92,21 @@ class ClusterLock:
     def __exit__(self, *_: object) -> None:
         self._stack.close()
 
-    def _lock_file(self, stack: ExitStack) -> None:
-        """Takes the file lock, which is named after the uid of kube-system: a cluster may have several names."""
-        cluster_uid = self._cluster.client.get(f"/api/v1/namespaces/{NAMESPACE}")["metadata"]["uid"]
-        path = self._folder / f"{cluster_uid}.lock"
-        if path in _held:
-            raise Locked(
-                f"{self._experiment} cannot start on cluster {self._cluster.name}, because this test's fault "
-                f"{_held[path]} is still in effect: a cluster has one fault at a time",
-                remedy="put one fault after the other",
-            )
+    def _is_held_by_this_thread(self, path: Path) -> bool:
+        """Raises `Locked` if another thread holds the lock, whose faults might not be undone in reverse order."""
+        if path not in _held:
+            return False
 
+        experiment, thread = _held[path]
+        if thread is not threading.current_thread():
+            raise Locked(
+                f"{self._experiment} cannot start on cluster {self._cluster.name}, because the fault "
+                f"{experiment} of another thread is still in effect",
+                remedy="inject both from one thread, with one inside the block of the other",
+            )
+        return True
+
+    def _lock_file(self, path: Path, stack: ExitStack) -> None:
         self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         lock = FileLock(path)
         try:
@@ -106,7 +116,7 @@ class ClusterLock:
             raise Locked(problem, remedy="wait for it to finish") from None
 
         stack.callback(lock.release)
-        _held[path] = self._experiment
+        _held[path] = (self._experiment, threading.current_thread())
         stack.callback(_held.pop, path)
 
     def _acquire_lease(self) -> None:

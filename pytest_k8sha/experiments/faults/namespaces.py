@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.experiments.faults.manifests import format_of
 
 if TYPE_CHECKING:
-    from pytest_k8sha.experiments.faults.spec import ExperimentSpec, Pods
+    from pytest_k8sha.experiments.faults.selection import Pods
+    from pytest_k8sha.experiments.faults.spec import ExperimentSpec
 
 UNSET = ""
 """Stands for the namespace of a manifest that names none."""

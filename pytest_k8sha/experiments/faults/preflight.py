@@ -10,7 +10,6 @@ second.
 
 from __future__ import annotations
 
-import math
 import random
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -30,12 +29,13 @@ from pytest_k8sha.core.kubernetes.pod_status import is_serving, is_terminated
 from pytest_k8sha.core.kubernetes.selectors import selects
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.experiments.faults.engine import Candidates, Plan, Target
-from pytest_k8sha.experiments.faults.spec import RULES, Choice, ExperimentSpec, Pods
+from pytest_k8sha.experiments.faults.spec import RULES, ExperimentSpec
 from pytest_k8sha.models.nodes import node_roles
 from pytest_k8sha.models.workloads.budget_arithmetic import bound
 from pytest_k8sha.models.workloads.namespaces import is_system
 
 if TYPE_CHECKING:
+    from pytest_k8sha.experiments.faults.selection import Choice, Pods
     from pytest_k8sha.models.workloads.model import Workload
 
 ETCD = {"component": "etcd", "tier": "control-plane"}
@@ -113,13 +113,7 @@ def _how_to_accept(order: ExperimentSpec, risks: list[str]) -> str:
 def choose(targets: Iterable[Target], choice: Choice, seed: int) -> tuple[Target, ...]:
     """Returns the chosen targets: all of them by default. The same seed and input give the same result."""
     matching = sorted(targets)
-    count = len(matching)
-    if choice.count is not None:
-        # With fewer targets than requested, it would be a different experiment.
-        count = choice.count if choice.count <= len(matching) else 0
-    elif choice.percent is not None:
-        count = math.ceil(len(matching) * choice.percent / 100)
-
+    count = choice.size(len(matching))
     return tuple(sorted(random.Random(seed).sample(matching, count)))  # noqa: S311 - repeatable, not secret
 
 

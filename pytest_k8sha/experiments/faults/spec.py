@@ -8,25 +8,29 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Annotated, Any, Literal, cast
+from typing import Any, Literal, cast
 
 from pydantic import (
-    BaseModel,
-    BeforeValidator,
-    ConfigDict,
     Field,
-    PlainSerializer,
-    WithJsonSchema,
     model_validator,
 )
 
-from pytest_k8sha.core import durations
 from pytest_k8sha.core.durations import text_of
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.kubernetes import go_durations
-from pytest_k8sha.core.number_text import parse_number
 from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.experiments.calls.fault import NAME, TARGET, CallFault, Dependency
+from pytest_k8sha.experiments.faults.network.other_side import OtherSide
+from pytest_k8sha.experiments.faults.selection import (
+    Choice,
+    Members,
+    Model,
+    Nodes,
+    Percent,
+    Pods,
+    Seconds,
+    Selector,
+)
 from pytest_k8sha.experiments.probes.steady_query import SteadyQuery
 
 API_VERSION = "k8sha.dev/v1"
@@ -39,6 +43,7 @@ RULES = {
     "system": "a system namespace is affected",
     "foreign": "neither the cluster nor the namespace was created by k8sha",
     "hang": "the engine could not undo the fault by itself",
+    "data": "data would be destroyed on a volume that this run did not provision",
     "empty": "a part of the experiment would have no target",
 }
 """The risks that the preflight check rejects unless the spec accepts them by name."""
@@ -46,178 +51,7 @@ RULES = {
 COMPONENTS = ("kube-apiserver", "etcd", "kube-controller-manager", "kube-scheduler")
 
 
-def _seconds(value: Any) -> Any:
-    """Converts a duration such as ``1m30s`` to seconds. Raises ValueError for a number without a unit."""
-    if isinstance(value, (bool, int, float)):
-        raise ValueError(f"{value!r} has no unit; write {value}s or {value}m")  # noqa: TRY004 - pydantic requires ValueError
-    if isinstance(value, str):
-        nanoseconds = go_durations.parse(value)  # Go syntax, as in a manifest: ".5s", "0"
-        if nanoseconds is not None and nanoseconds < 0:
-            raise ValueError(f"{value!r} is negative")
-
-        seconds = (
-            durations.seconds(value) if nanoseconds is None else nanoseconds / go_durations.SECOND
-        )
-        if seconds is None and value.strip().replace(".", "", 1).isdigit():
-            raise ValueError(f"{value!r} has no unit; write {value.strip()}s or {value.strip()}m")
-        if seconds is None:
-            raise ValueError(f"{value!r} is not a duration; write it as 20s, 1m30s or 500ms")
-        return seconds
-    return value
-
-
-def _percent(value: Any) -> Any:
-    if (
-        isinstance(value, str)
-        and value.endswith("%")
-        and (number := parse_number(value[:-1])) is not None
-    ):
-        return number
-    raise ValueError(f"{value!r} is not a percentage; write it as 34%")
-
-
-Seconds = Annotated[
-    float,
-    BeforeValidator(_seconds),
-    PlainSerializer(text_of, return_type=str),
-    WithJsonSchema(
-        {
-            "type": "string",
-            "pattern": r"^[0-9.]+ ?[^0-9. ]",
-            "examples": ["20s", "1m30s"],
-        }
-    ),
-]
-"""A duration in seconds. In a file, a string with a unit."""
-
-Percent = Annotated[
-    float,
-    BeforeValidator(_percent),
-    Field(gt=0, le=100),
-    PlainSerializer(lambda share: f"{share:g}%", return_type=str),
-    WithJsonSchema({"type": "string", "pattern": "^[0-9.]+%$", "examples": ["34%"]}),
-]
-"""A percentage above 0 and at most 100. In a file, a string that ends in ``%``."""
-
-
-class _Model(BaseModel):
-    model_config = ConfigDict(extra="forbid", frozen=True, populate_by_name=True)
-
-
-class Expression(_Model):
-    """A requirement of a label selector."""
-
-    key: str
-    operator: Literal["In", "NotIn", "Exists", "DoesNotExist"]
-    values: tuple[str, ...] = ()
-
-
-class Selector(_Model):
-    """A Kubernetes label selector. An empty selector matches everything."""
-
-    match_labels: dict[str, str] = Field(default_factory=dict, alias="matchLabels")
-    match_expressions: tuple[Expression, ...] = Field(default=(), alias="matchExpressions")
-
-    def as_labels(self) -> dict[str, Any]:
-        """Returns the selector as an API LabelSelector."""
-        return self.model_dump(by_alias=True, mode="json")
-
-
-class Choice(_Model):
-    """How many of the matching targets to select. The default is all of them."""
-
-    count: int | None = Field(
-        None,
-        ge=1,
-        description="the number of targets, chosen by the seed; if fewer match, there are no targets",
-    )
-    percent: Percent | None = Field(
-        None, description="the percentage of targets, rounded up, chosen by the seed"
-    )
-
-    @model_validator(mode="after")
-    def _count_or_percent(self) -> Choice:
-        if self.count is not None and self.percent is not None:
-            raise ValueError("give count or percent, not both")
-        return self
-
-
-class Members(Choice):
-    """Components of control plane members."""
-
-    component: Literal["kube-apiserver", "etcd", "kube-controller-manager", "kube-scheduler"] = (
-        Field(description="the control plane component")
-    )
-    which: Literal["any", "leader", "followers"] = Field(
-        "any",
-        description="only the leader, or only the others; not for kube-apiserver, which has no leader",
-    )
-    numbers: tuple[Annotated[int, Field(ge=0)], ...] = Field(
-        (), description="only these members, counted from 0"
-    )
-
-    @model_validator(mode="after")
-    def _has_leader(self) -> Members:
-        if self.which != "any" and self.component == "kube-apiserver":
-            raise ValueError(
-                "kube-apiserver has no leader: leave `which` out, or name members by `numbers`"
-            )
-        return self
-
-
-class Nodes(Choice):
-    """Nodes of the cluster. Control plane nodes are excluded unless they are named."""
-
-    names: tuple[str, ...] = Field((), description="only these nodes")
-    zone: str = Field("", description="all nodes of this zone (topology.kubernetes.io/zone)")
-    selector: Selector = Field(default=Selector(), description="a label selector")
-
-
-class Pods(Choice):
-    """Running pods in the named namespaces."""
-
-    namespaces: tuple[str, ...] = Field(
-        min_length=1, description="the namespaces to search; there is no default"
-    )
-    names: tuple[str, ...] = Field(
-        (), description="only these pods; write NAMESPACE/NAME if a name is ambiguous"
-    )
-    selector: Selector = Field(default=Selector(), description="a label selector")
-    container: str = Field(
-        "",
-        description="for container-kill and freeze: the container in each pod (default: the first)",
-    )
-
-
-class OtherSide(_Model):
-    """What the targets of a partition can no longer reach, and be reached by.
-
-    Clients and kubelet probes still reach the targets. TCP connections from each target must succeed before the fault,
-    and time out during it. The addresses are resolved once, so a pod that is recreated meanwhile is on neither side.
-    Pods with `hostNetwork` are refused.
-
-    On kind, iptables rules are added to the pod's network namespace. Other clusters need Chaos Mesh, which ends the
-    partition after one hour if the run cannot. There the measurement needs `pods/exec`, and in the pod `bash` with
-    `timeout`, `nc`, `python3` or `agnhost`. An open watch on the API server can then receive one more event.
-    """
-
-    pods: Pods | None = Field(None, description="all pods that match, except the targets")
-    api_server: bool = Field(
-        default=False, description="the Kubernetes API server", alias="apiServer"
-    )
-
-    @model_validator(mode="after")
-    def _not_empty(self) -> OtherSide:
-        if self.pods is None and not self.api_server:
-            raise ValueError("give pods, apiServer: true, or both")
-        if self.pods and (self.pods.count or self.pods.percent or self.pods.container):
-            raise ValueError(
-                "the other side is all pods that match: leave out count, percent and container"
-            )
-        return self
-
-
-class Calls(_Model):
+class Calls(Model):
     """The calls from every pod of one workload to one target."""
 
     namespace: str = Field(description="the namespace of the caller")
@@ -253,7 +87,7 @@ class Calls(_Model):
         return self
 
 
-class Measure(_Model):
+class Measure(Model):
     """A command, run in a pod, that verifies the effect of a fault for which there is no built-in meter.
 
     In a Chaos Mesh manifest, it is the annotation `k8sha.dev/measure`. These faults are measured without it:
@@ -331,8 +165,13 @@ ACTIONS: dict[str, dict[str, str]] = {
         "kill": "deleted without a grace period",
         "evict": "evicted through the eviction API, budgets respected",
         "container-kill": "SIGKILL to every process of a container; the kubelet restarts it",
-        "freeze": "SIGSTOP to every process of a container: it keeps its connections open and does not respond",
+        "signal": "`signal` to the main process of a container, or to `process`, which must end",
+        "freeze": "SIGSTOP to every process of a container, or to `process`: its connections stay open, unanswered",
+        "stop": "its containers are stopped, and neither restarted nor replaced until it is recovered",
+        "power-loss": "its processes end, and its volumes lose what was not synced; only on kind",
         "partition": "packets to and from the other side (`from`) are dropped; all other traffic continues",
+        "delay": "packets to and from the other side are delayed by `latency`",
+        "loss": "the share `loss` of the packets to and from the other side is dropped",
     },
     "calls": {
         "refuse": "new connections are refused, and open ones are reset",
@@ -345,8 +184,20 @@ ACTIONS: dict[str, dict[str, str]] = {
 }
 """The supported actions, by the block that selects their targets."""
 
+NETWORK_ACTIONS = ("partition", "delay", "loss")
+"""The actions on the packets of pods."""
 
-class Spec(_Model):
+_ACTIONS_OF_FIELD = {
+    "from": NETWORK_ACTIONS,
+    "direction": NETWORK_ACTIONS,
+    "signal": ("signal",),
+    "pods.process": ("signal", "freeze"),
+    "loseData": ("delete", "kill", "container-kill", "stop"),
+}
+"""The fields that only some actions on pods take."""
+
+
+class Spec(Model):
     """The fault, its targets, its duration and its safety limits."""
 
     action: str = Field(
@@ -360,8 +211,22 @@ class Spec(_Model):
     calls: Calls | None = Field(default=None, description="selects the calls of one workload")
     manifest: Manifest | None = Field(default=None, description="an object of a chaos engine")
     latency: Seconds | None = Field(None, description="for `delay`: the one-way latency")
+    loss: Percent | None = Field(None, description="for `loss`: the share of dropped packets")
     other_side: OtherSide | None = Field(
-        None, description="for a `partition` of pods: the other side", alias="from"
+        None,
+        description="for a `partition`, `delay` or `loss` of pods: the other side (default: the other members)",
+        alias="from",
+    )
+    direction: Literal["both", "ingress", "egress"] = Field(
+        "both", description="only the packets that the targets receive, or send"
+    )
+    signal: Literal["KILL", "TERM", "INT", "QUIT", "HUP", "ABRT", "SEGV"] = Field(
+        "KILL", description="for the action `signal`"
+    )
+    lose_data: bool = Field(
+        default=False,
+        description="the pods return with empty volumes: their PersistentVolumeClaims are deleted",
+        alias="loseData",
     )
     hold: Seconds = Field(
         0.0,
@@ -372,7 +237,7 @@ class Spec(_Model):
     )
     seed: int = Field(0, description="the same seed chooses the same targets")
     accept: tuple[
-        Literal["budget", "quorum", "outage", "system", "foreign", "hang", "empty"], ...
+        Literal["budget", "quorum", "outage", "system", "foreign", "hang", "data", "empty"], ...
     ] = Field((), description="the preflight risks to accept, by name")
     prove_within: Seconds = Field(
         30.0, description="the timeout for verifying the effect", alias="proveWithin"
@@ -417,10 +282,10 @@ class Spec(_Model):
                 "`latency` is required for the action delay, and not allowed otherwise"
             )
 
-        if (self.action == "partition" and self.pods is not None) != (self.other_side is not None):
-            raise ValueError(
-                "`from` is required for a partition of pods, and not allowed otherwise"
-            )
+        if (self.action == "loss") != (self.loss is not None):
+            raise ValueError("`loss` is required for the action loss, and not allowed otherwise")
+
+        self._validate_pod_fields()
 
         if self.calls:
             if self.calls.hang and self.action != "drop-response":
@@ -430,6 +295,25 @@ class Spec(_Model):
             except UsageError as error:
                 raise ValueError(str(error)) from None
         return self
+
+    def _validate_pod_fields(self) -> None:
+        is_given = {
+            "from": self.other_side is not None,
+            "direction": self.direction != "both",
+            "signal": self.signal != "KILL",
+            "pods.process": bool(self.pods and self.pods.process),
+            "loseData": self.lose_data,
+        }
+        for field, actions in _ACTIONS_OF_FIELD.items():
+            if is_given[field] and not (self.pods and self.action in actions):
+                raise ValueError(
+                    f"`{field}` is only allowed for these actions on pods: {', '.join(actions)}"
+                )
+
+    @property
+    def is_graceful(self) -> bool:
+        """Whether the pods get time to shut down, and so to hand their data over."""
+        return not self.lose_data and self.action in {"delete", "evict", "drain"}
 
     @property
     def call_fault(self) -> CallFault:
@@ -463,13 +347,13 @@ class Spec(_Model):
         return Choice(count=None, percent=None)
 
 
-class Metadata(_Model):
+class Metadata(Model):
     """Names the experiment."""
 
     name: str = Field(pattern=r"^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$")
 
 
-class ExperimentSpec(_Model):
+class ExperimentSpec(Model):
     """``kind: K8shaExperiment``."""
 
     api_version: Literal["k8sha.dev/v1"] = Field("k8sha.dev/v1", alias="apiVersion")

@@ -1,11 +1,6 @@
 """Tells the running measurements, such as traffic and continuous writes, of each fault of a test on any cluster.
 
-A measurement subclasses `FaultObserver`, and runs inside `observing`. The code that injects a fault does this::
-
-    with announced(cluster.name, "the node is lost") as event, experiment.running():
-        event.injected(*experiment.report.injected)
-        yield  # the block of the test
-        event.before_undo()
+A measurement subclasses `FaultObserver`, and runs inside `observing`. `Experiment.announced` calls it.
 """
 
 from __future__ import annotations
@@ -71,6 +66,7 @@ class FaultEvent:
     """Whether the fault has no duration of its own, and lasts as long as a block of the test."""
     is_graceful: bool = False
     """Whether the pods get time to shut down, and so to hand their data over."""
+    _is_measured: bool = False
 
     def injected(self, began: float | None = None, ended: float | None = None) -> None:
         """Reports that the fault is in effect. By default, its injection lasted from the announcement until now."""
@@ -85,7 +81,11 @@ class FaultEvent:
             blocks.note_unmeasured_fault(self.fault.name)
 
     def before_undo(self) -> None:
-        """Lets the measurements finish what they must do while the fault is in effect."""
+        """Lets the measurements finish what they must do while the fault is in effect. Only the first call counts."""
+        if self._is_measured:
+            return
+
+        self._is_measured = True
         for observer in observers():
             observer.await_recovery(self)
 

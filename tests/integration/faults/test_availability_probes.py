@@ -482,20 +482,24 @@ class TestNodeLoss:
 
 
 class TestWhileAnotherExperimentHoldsTheLock:
-    def test_no_node_is_stopped(self, ha_cluster, shop):
+    @pytest.fixture
+    def another_machine(self, ha_cluster, tmp_path):
+        return ClusterLock(ha_cluster, "another", 60.0, folder=tmp_path)
+
+    def test_no_node_is_stopped(self, ha_cluster, shop, another_machine):
         node = failure_domains.choose(shop)
 
-        with temporary_namespace(ha_cluster) as namespace, ClusterLock(ha_cluster, "another", 60.0):
+        with temporary_namespace(ha_cluster) as namespace, another_machine:
             with pytest.raises(Locked, match="another"):
                 pod_rescheduling.Rescheduling(
                     ha_cluster, namespace, shop, {node: Judge()}, 120.0
                 ).run()
 
-    def test_no_leader_is_killed(self, ha_cluster):
+    def test_no_leader_is_killed(self, ha_cluster, another_machine):
         judge = Judge()
         leaders = leader_election.candidates(ha_cluster, judge, 30.0)
 
-        with temporary_namespace(ha_cluster) as namespace, ClusterLock(ha_cluster, "another", 60.0):
+        with temporary_namespace(ha_cluster) as namespace, another_machine:
             with pytest.raises(Locked, match="another"):
                 leader_election.kill_leaders(ha_cluster, judge, namespace, leaders)
 

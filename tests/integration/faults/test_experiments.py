@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -358,11 +359,14 @@ def test_not_steady_before_is_inconclusive_and_nothing_is_made(
 
 
 def test_one_experiment_at_a_time(cluster: Cluster, tmp_path: Path) -> None:
-    """A second experiment is told who holds the cluster: by its name in this process, by the Lease on another one."""
+    """An experiment nests in one of its own thread. Any other is told who holds the cluster."""
     wanted = experiment_spec("first", "stop", members={"component": "etcd"})
     with experiment(cluster, tmp_path, wanted, engine=Nothing(effective=True)).running():
-        with pytest.raises(lock.Locked, match="this test's fault first"):
-            experiment(cluster, tmp_path, wanted, engine=Nothing()).run()
+        nested = experiment(cluster, tmp_path, wanted, engine=Nothing(effective=True))
+        nested.run()
+        with ThreadPoolExecutor() as threads, pytest.raises(lock.Locked, match="first"):
+            threads.submit(nested.run).result()
+
         elsewhere = Experiment(cluster, wanted, Nothing(), folder=tmp_path / "another-machine")
         with pytest.raises(
             lock.Locked,

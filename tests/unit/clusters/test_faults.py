@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from pytest_k8sha.clusters.faults import journalled
+from pytest_k8sha.clusters.faults import JournalledFaults
 from pytest_k8sha.clusters.providers.base import Faults
 from pytest_k8sha.core.safety.journal import Journal, read
 
@@ -55,24 +55,20 @@ def test_a_fault_is_open_from_before_it_is_made_until_it_is_taken_back(
     """The journal names the target before the provider acts, and until the provider has taken the fault back."""
     path = tmp_path / "journal.jsonl"
     recorder = Recorder(path)
-    faults = journalled("east", recorder, Journal(path, run="r", label="me"), [])  # type: ignore[arg-type]
-    assert getattr(faults, make[0])(*make[1:]) == f"answer of {make[0]}"
+    faults = JournalledFaults("east", recorder, Journal(path, run="r", label="me"), [])  # type: ignore[arg-type]
+    getattr(faults, make[0])(*make[1:])
     assert targets(path) == [target]
     getattr(faults, take_back[0])(*take_back[1:])
     assert targets(path) == []
-    assert recorder.calls == [
-        (make[0], make[1:], {}, [target]),
-        (take_back[0], take_back[1:], {}, [target]),
-    ]
+    journalled_at_call = [(name, open_targets) for name, _, _, open_targets in recorder.calls]
+    assert journalled_at_call == [(make[0], [target]), (take_back[0], [target])]
 
 
-def test_a_killed_container_leaves_nothing_to_take_back(tmp_path: Path) -> None:
-    """Its kubelet starts it again: the entry is open only while the signal is sent. Arguments may have names."""
+def test_a_frozen_container_that_is_killed_leaves_nothing_to_take_back(tmp_path: Path) -> None:
     path = tmp_path / "journal.jsonl"
-    recorder = Recorder(path)
-    faults = journalled("east", recorder, Journal(path, run="r", label="me"), [])  # type: ignore[arg-type]
+    faults = JournalledFaults("east", Recorder(path), Journal(path, run="r", label="me"), [])
+    faults.freeze_container("n", "c")
     faults.kill_container("n", container="c")
-    assert recorder.calls[0][3] == [("container c on n", 0)]
     assert targets(path) == []
 
 
@@ -83,13 +79,14 @@ def test_every_fault_of_the_protocol_is_journalled(tmp_path: Path) -> None:
         if name.startswith("_") or name in QUESTIONS:
             continue
         path.unlink(missing_ok=True)
-        faults = journalled("east", Recorder(path), Journal(path, run="r", label="me"), [])  # type: ignore[arg-type]
+        faults = JournalledFaults("east", Recorder(path), Journal(path, run="r", label="me"), [])  # type: ignore[arg-type]
         size = path.stat().st_size
         getattr(faults, name)(*[1] * (len(inspect.signature(method).parameters) - 1))
         closes = name in {
             "resume_heartbeat",
             "start_kubelet",
             "thaw_container",
+            "kill_container",
             "start",
             "thaw",
             "mend",

@@ -22,7 +22,8 @@ from pytest_k8sha.experiments.faults.engine import Candidates, Observation, Targ
 from pytest_k8sha.experiments.faults.engine import Plan as Pinned
 from pytest_k8sha.experiments.faults.engines.control_plane import MembersEngine
 from pytest_k8sha.experiments.faults.experiment import Experiment
-from pytest_k8sha.experiments.faults.spec import COMPONENTS, Choice, ExperimentSpec, Spec
+from pytest_k8sha.experiments.faults.selection import Choice
+from pytest_k8sha.experiments.faults.spec import COMPONENTS, ExperimentSpec, Spec
 from pytest_k8sha.experiments.probes.outage import Fault
 
 if TYPE_CHECKING:

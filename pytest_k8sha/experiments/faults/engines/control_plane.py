@@ -28,7 +28,8 @@ from pytest_k8sha.experiments.probes.cluster_health import control_plane
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.providers.base import Listener
-    from pytest_k8sha.experiments.faults.spec import ExperimentSpec, Members
+    from pytest_k8sha.experiments.faults.selection import Members
+    from pytest_k8sha.experiments.faults.spec import ExperimentSpec
 
 
 DONE = {"kill": "killed", "freeze": "stopped", "cut": "cut off", "restart": "restarted"}

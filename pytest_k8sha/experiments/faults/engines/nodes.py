@@ -22,12 +22,13 @@ from pytest_k8sha.experiments.faults.engine import Candidates, Observation, Plan
 from pytest_k8sha.experiments.faults.engines.blocking_budgets import Blockage, BlockingBudgets
 from pytest_k8sha.experiments.faults.engines.partition import api_endpoints, provider_partitions
 from pytest_k8sha.experiments.faults.engines.pods import evict
-from pytest_k8sha.experiments.faults.spec import ExperimentSpec, Nodes, experiment_spec
+from pytest_k8sha.experiments.faults.spec import ExperimentSpec, experiment_spec
 from pytest_k8sha.models.nodes import node_roles
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.experiments.faults.selection import Nodes
 
 
 MERGE = "application/merge-patch+json"

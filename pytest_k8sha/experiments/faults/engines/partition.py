@@ -33,7 +33,8 @@ from pytest_k8sha.experiments.faults.engines.pods import PodsEngine
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.experiments.faults.spec import ExperimentSpec, OtherSide
+    from pytest_k8sha.experiments.faults.network.other_side import OtherSide
+    from pytest_k8sha.experiments.faults.spec import ExperimentSpec
 
 CAPABILITY = "faults:partitions"
 

@@ -28,7 +28,8 @@ from pytest_k8sha.models.workloads.model import Workload
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.kube.client import Client
-    from pytest_k8sha.experiments.faults.spec import ExperimentSpec, Pods
+    from pytest_k8sha.experiments.faults.selection import Pods
+    from pytest_k8sha.experiments.faults.spec import ExperimentSpec
 
 
 KINDS = ("Deployment", "StatefulSet")

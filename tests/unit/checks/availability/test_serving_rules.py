@@ -31,7 +31,7 @@ from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.experiments.faults import preflight
 from pytest_k8sha.experiments.faults.engine import Target as FaultTarget
 from pytest_k8sha.experiments.faults.engines.pods import PodsEngine
-from pytest_k8sha.experiments.faults.spec import Pods
+from pytest_k8sha.experiments.faults.selection import Pods
 from pytest_k8sha.experiments.probes import traffic_thresholds
 from pytest_k8sha.experiments.probes.cluster_health.failure_domains import Place
 from pytest_k8sha.experiments.probes.cluster_health.state_recorder import ClusterState, PodState

@@ -13,7 +13,8 @@ from hypothesis import strategies as st
 from pytest_k8sha.experiments.faults import preflight
 from pytest_k8sha.experiments.faults.engine import Candidates, Target
 from pytest_k8sha.experiments.faults.engines.pods import PodsEngine
-from pytest_k8sha.experiments.faults.spec import Choice, ExperimentSpec, Pods, experiment_spec
+from pytest_k8sha.experiments.faults.selection import Choice, Pods
+from pytest_k8sha.experiments.faults.spec import ExperimentSpec, experiment_spec
 
 
 def pod(

@@ -1,0 +1,1 @@
+"""Partitions, delays and packet loss. Read `other_side` first."""
