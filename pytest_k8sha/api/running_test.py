@@ -119,8 +119,8 @@ class ChaosState:
     """Whether the marker's experiment runs around the test function."""
     injected: set[str] = field(default_factory=set)
     """The names of the experiments whose effect was measured."""
-    by_cluster: dict[str, Any] = field(default_factory=dict)
-    """The `Chaos` of each cluster."""
+    by_cluster: dict[Any, Any] = field(default_factory=dict)
+    """The `Chaos` of each cluster and bound namespace."""
 
     @property
     def pending(self) -> list[str]:
@@ -259,8 +259,9 @@ class RunningTest:
             )
 
     def namespaces_on(self, cluster: ConnectedCluster) -> list[str]:
-        """Returns the namespaces that the test has used on a cluster."""
-        return self.attempt.namespaces_on(cluster.name) if self.attempt else []
+        """Returns the namespaces that the test has used on a cluster, and the one that the cluster is bound to."""
+        used = self.attempt.namespaces_on(cluster.name) if self.attempt else []
+        return list(dict.fromkeys(filter(None, [cluster.bound_namespace, *used])))
 
     def namespaces_with_fixtures(self, cluster: ConnectedCluster) -> list[str]:
         """Returns the namespaces of the test, and of the active fixtures that outlive it."""
@@ -359,7 +360,8 @@ class RunningTest:
         namespace = pod["metadata"]["namespace"]
 
         # The logs of other people's namespaces stay out of the report.
-        if attempt and namespace in self.namespaces_with_fixtures(cluster):
+        used = attempt.namespaces_on(cluster.name) if attempt else []
+        if attempt and namespace in {*used, *cluster.fixture_namespaces}:
             latest = (namespace, pod["metadata"]["name"])
             earlier = attempt.forwarded.get(cluster.name, [])
             attempt.forwarded[cluster.name] = list(dict.fromkeys([latest, *earlier]))

@@ -127,7 +127,8 @@ class ConnectedCluster(Verbs):
         return not self.state.made and self.ceiling < Impact.EXERCISE
 
     def __repr__(self) -> str:
-        return f"<Cluster {self.name}, {self.state.provider}, up to {self.ceiling}>"
+        where = f", in namespace {self.bound_namespace}" if self.bound_namespace else ""
+        return f"<Cluster {self.name}, {self.state.provider}, up to {self.ceiling}{where}>"
 
     @property
     def ref(self) -> ObjectRef:
@@ -257,7 +258,10 @@ class ConnectedCluster(Verbs):
         # Bundled checks ask for many kinds that a cluster lacks, and none of them appears meanwhile.
         if is_internal(sys._getframe(1)):  # noqa: SLF001 - documented, despite its name
             return self.client.resource(api_version, kind)
-        return self._current_resource(api_version, kind)
+
+        resource = self._current_resource(api_version, kind)
+        resource.on_write = self._note_if_own
+        return resource
 
     def _current_resource(self, api_version: str, kind: str) -> Resource:
         """Like `Client.resource`, also for a kind that was defined after discovery was read."""
@@ -478,7 +482,7 @@ class ConnectedCluster(Verbs):
     def _default_namespace(self, explicit: str) -> str:
         if explicit:
             return explicit
-        return self.namespace if self.test_namespace else "default"
+        return self.namespace if self.test_namespace or self.bound_namespace else "default"
 
     def _apply(self, manifests: list[dict[str, Any]], namespace: str) -> list[Object]:
         require_names(manifests)

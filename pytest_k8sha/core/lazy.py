@@ -33,8 +33,9 @@ class cached_property[T](functools.cached_property[T]):  # noqa: N801 - named li
         if instance is None:
             return self
 
+        # Instances that share their attributes need the same lock.
         with self._instance_locks_guard:
-            lock = self._instance_locks.setdefault(id(instance), threading.RLock())
+            lock = self._instance_locks.setdefault(id(vars(instance)), threading.RLock())
 
         with lock:
             return super().__get__(instance, owner)

@@ -53,6 +53,8 @@ class Resource:
     def __init__(self, client: Requests, kind: Kind) -> None:
         self.client = client
         self.kind = kind
+        self.on_write: Callable[[str], None] | None = None
+        """Called with the namespace of each object that was created or changed."""
 
     def get(self, name: str, namespace: str = "", *, subresource: str = "") -> Object:
         return self._typed(self.client.request("GET", self.kind.path(namespace, name, subresource)))
@@ -103,9 +105,8 @@ class Resource:
         where = namespace or (body.get("metadata") or {}).get("namespace", "")
         query = {**_STRICT, "dryRun": "All" if dry_run else None}
         full = {"apiVersion": self.kind.api_version, "kind": self.kind.kind, **body}
-        return self._typed(
-            self.client.request("POST", self.kind.path(where), query=query, body=full)
-        )
+        answer = self.client.request("POST", self.kind.path(where), query=query, body=full)
+        return self._written(answer, dry_run=dry_run)
 
     def apply(
         self,
@@ -135,7 +136,7 @@ class Resource:
         )
         if existing is None and not dry_run and self.kind.qualified == "namespaces":
             self.client.guard.namespaces.add(ref.name)
-        return self._typed(answer)
+        return self._written(answer, dry_run=dry_run)
 
     def patch(
         self,
@@ -150,9 +151,10 @@ class Resource:
         """A merge patch by default; a list is a JSON patch with ``application/json-patch+json``."""
         query = {"dryRun": "All"} if dry_run else None
         path = self.kind.path(namespace, name, subresource)
-        return self._typed(
-            self.client.request("PATCH", path, query=query, body=patch, content_type=content_type)
+        answer = self.client.request(
+            "PATCH", path, query=query, body=patch, content_type=content_type
         )
+        return self._written(answer, dry_run=dry_run)
 
     def replace(
         self,
@@ -165,7 +167,8 @@ class Resource:
         ref = ObjectRef.of(dict(body))
         path = self.kind.path(namespace or ref.namespace, ref.name, subresource)
         query = {"dryRun": "All"} if dry_run else None
-        return self._typed(self.client.request("PUT", path, query=query, body=dict(body)))
+        answer = self.client.request("PUT", path, query=query, body=dict(body))
+        return self._written(answer, dry_run=dry_run)
 
     def delete(
         self,
@@ -252,6 +255,12 @@ class Resource:
                 code = item.get("code", 500)
                 raise ApiError(code, method="WATCH", path=path, reason=reason, message=message)
             yield Event(event["type"], item)
+
+    def _written(self, answer: Any, *, dry_run: bool) -> Object:
+        stored = self._typed(answer)
+        if self.on_write and self.kind.namespaced and not dry_run:
+            self.on_write(ObjectRef.of(stored).namespace)
+        return stored
 
     def _typed(self, item: Any) -> Object:
         if not isinstance(item, dict):

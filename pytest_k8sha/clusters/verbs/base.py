@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Self
 
 from pytest_k8sha.clusters.kube import simulated_nodes
 from pytest_k8sha.clusters.verbs.applied import AppliedObjects
@@ -38,6 +38,10 @@ def no_test_error() -> UsageError:
 class VerbsBase:
     """The attributes of `Cluster` that its methods use."""
 
+    # The results of `in_namespace` share one `__dict__` with their cluster. Only the namespace is kept outside it.
+    __slots__ = ("__dict__", "__weakref__", "_bound_namespace")
+    _bound_namespace: str
+
     ceiling: Impact
     guard: Guard
     test_namespace: Callable[[], str] | None = None
@@ -68,12 +72,46 @@ class VerbsBase:
 
     @property
     def namespace(self) -> str:
-        """The test's own namespace, as the fixture `namespace` gives it. Raises `UsageError` outside of a test."""
+        """The default namespace of the methods: that of `in_namespace`, or else the test's own, as the fixture
+        `namespace` gives it. Raises `UsageError` if there is neither."""
+        if self.bound_namespace:
+            return self.bound_namespace
         if self.test_namespace is None:
             raise UsageError(
                 "no test is running, so there is no default namespace", remedy="give namespace=…"
             )
         return self.test_namespace()
+
+    @property
+    def bound_namespace(self) -> str:
+        """The namespace of `in_namespace`; empty for a cluster that is bound to none.
+
+        :meta private:
+        """
+        return getattr(self, "_bound_namespace", "")
+
+    def in_namespace(self, name: str = "") -> Self:
+        """Returns this cluster with ``name`` as the default namespace of all its methods::
+
+            @pytest.fixture(scope="module")
+            def shop(cluster):
+                cluster.apply("shop.yaml")
+                return cluster.in_namespace()
+
+        Without ``name``, it keeps the present default, which in a fixture is the fixture's own namespace. A call of
+        the result acts like one with ``namespace=name``, and the functions of `writes` and of faults get the result
+        as their cluster. It neither creates nor deletes the namespace.
+
+        Everything else is shared with this cluster, such as the client, the impact ceiling and the running faults.
+        To tell whether two objects stand for one cluster, compare their ``name``.
+        """
+        if not isinstance(name, str):
+            raise UsageError("in_namespace takes the name of a namespace", value=name)
+
+        bound = object.__new__(type(self))
+        bound.__dict__ = self.__dict__
+        bound._bound_namespace = name or self.namespace
+        return bound
 
     # `pytest_k8sha.Cluster` overrides the next methods for the running test. Without one, there is nothing to do.
 
@@ -135,12 +173,14 @@ class VerbsBase:
             others = [name for name in self.fixture_namespaces if name != target.namespace]
             target = replace(target, fixture_namespaces=tuple(others))
 
-        # `owns` may send a request, so ask it only about namespaces that any worker of the run may have created.
-        where = target.namespace
-        may_be_ours = where in self.guard.namespaces or where.startswith("k8sha-")
-        if self.test_namespace and may_be_ours and self.guard.owns(where):
-            self.note_namespace(where)
+        self._note_if_own(target.namespace)
         return target
+
+    def _note_if_own(self, namespace: str) -> None:
+        # `owns` may send a request, so ask it only about namespaces that any worker of the run may have created.
+        may_be_ours = namespace in self.guard.namespaces or namespace.startswith("k8sha-")
+        if self.test_namespace and may_be_ours and self.guard.owns(namespace):
+            self.note_namespace(namespace)
 
     def require_real_pods(self, verb: str) -> None:
         """Raises `NodesSimulated` if no pod runs on this cluster. ``verb`` names the caller in the message.

@@ -119,7 +119,7 @@ class ObjectName:
             if self.resource.find(self.name, namespace):
                 return (
                     f"a fixture with a wider scope has {self} in its own namespace, {namespace}: "
-                    "return cluster.namespace from that fixture, and pass it as namespace=…"
+                    "return cluster.in_namespace() from that fixture, and use its result in place of the cluster"
                 )
         return ""
 

@@ -87,7 +87,7 @@ class Verbs(WaitVerb):
 
         def default_namespace() -> str:
             in_test = self.test_namespace is not None and self.ceiling >= Impact.EXERCISE
-            return namespace or (self.namespace if in_test else "")
+            return namespace or (self.namespace if in_test else self.bound_namespace)
 
         return kubectl.run(
             self.client,

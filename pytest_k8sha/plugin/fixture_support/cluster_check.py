@@ -41,6 +41,7 @@ def run(
         test.permit(cluster, check.spec.id, check.spec.impact)
 
     disrupts = any(check.spec.impact is Impact.DISRUPT for check in checks)
+    namespace = namespace or cluster.bound_namespace
     if namespace:
         namespaces = [namespace]
     else:
