@@ -17,7 +17,6 @@ from pytest_k8sha.experiments.probes import summary
 from pytest_k8sha.experiments.probes.objective import Objective
 from pytest_k8sha.experiments.probes.outage import Fault, Outage
 from pytest_k8sha.experiments.probes.sample import RequestOutcome, Sample
-from pytest_k8sha.experiments.probes.target import Target
 
 
 @dataclass
@@ -94,7 +93,7 @@ COURSES = {
 class Probe:
     """What `timeline` needs of a probe."""
 
-    target: Target
+    name: str
     rate: float
     timeout: float
     objective: Objective
@@ -106,7 +105,7 @@ class Probe:
 def judged(course: Course) -> Judge:
     """What a check makes of a course."""
     objective = Objective.parse(course.objective)
-    probe = Probe(Target("http://203.0.113.7:8080/"), course.rate, 1.0, objective)
+    probe = Probe("http://203.0.113.7:8080/", course.rate, 1.0, objective)
     judge = Judge(rule="the service stays up")
     outage = Outage(course.samples(), course.faults, objective)
     summary.judge(probe, outage, judge, course.subject)  # type: ignore[arg-type]

@@ -12,37 +12,25 @@ import math
 import os
 import sys
 import threading
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass
-from datetime import timedelta
-from itertools import pairwise
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Self
 
 from pytest_k8sha.core import clock, temporary
 from pytest_k8sha.core.errors import Inconclusive, StartFailed, UsageError, WaitTimeout
-from pytest_k8sha.core.finding import ref_of
-from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually, wait_at_most
-from pytest_k8sha.experiments.probes import summary
 from pytest_k8sha.experiments.probes.objective import FASTEST, Objective
-from pytest_k8sha.experiments.probes.outage import (
-    MIN_REQUESTS,
-    STEADY_COUNT,
-    STEADY_SECONDS,
-    WINDOW,
-    Fault,
-    Outage,
-)
+from pytest_k8sha.experiments.probes.outage import MIN_REQUESTS, WINDOW, Fault, Outage
+from pytest_k8sha.experiments.probes.recovery import LONGEST_STEADY
 from pytest_k8sha.experiments.probes.sample import RequestOutcome, Sample, SampleFile, completed
+from pytest_k8sha.experiments.probes.source import Source
 from pytest_k8sha.experiments.probes.target import Target
-from pytest_k8sha.experiments.probes.windows import blind
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.safety.journal import Journal
-    from pytest_k8sha.core.verdicts.judge import Judge
 
 SLOWEST = 1.0
 """The lowest rate of a probe, in requests per second."""
@@ -50,22 +38,10 @@ START_DEADLINE = 120.0
 """Seconds for the probe's process to send its first request. It can start slowly on a busy machine."""
 STOP_DEADLINE = 30.0
 """Seconds for the probe's process to exit after the stop command, once its last request has timed out."""
-CALM = 5.0
-"""The longest error-free period, in seconds, that is required before a service counts as recovered."""
 SETTLE = 30.0
 """Seconds to wait for the first success: busy nodes learn late about a new Service or new pods."""
 BASELINE = 12.0
 """The longest time, in seconds, to measure the baseline before a fault."""
-
-
-def calm(failures: Sequence[float]) -> float:
-    """Returns how many error-free seconds show a recovery, given the times of the ``failures``.
-
-    If only some requests fail, as when one of two pods is gone, there are gaps between the failures. The result is
-    twice the longest gap, clamped to between `STEADY_SECONDS` and `CALM`.
-    """
-    longest = max((later - earlier for earlier, later in pairwise(failures)), default=0.0)
-    return min(max(STEADY_SECONDS, 2 * longest), CALM)
 
 
 @dataclass
@@ -94,7 +70,7 @@ class Mark:
         self.fault.end = clock.now() if ended is None else ended
 
 
-class Probe:
+class Probe(Source):
     """A running probe, returned by `availability`. Use it as a context manager.
 
     Entering waits for the first success, so that no fault is injected into a target that was already down. It raises
@@ -126,28 +102,17 @@ class Probe:
         samples: Path | None,
         journal: Journal | None,
     ) -> None:
+        super().__init__(
+            target.name, self._file_samples, rate=rate, timeout=timeout, objective=objective
+        )
         self.target = target
-        self.rate = rate
-        self.timeout = timeout
-        self.objective = objective
-        self.faults: list[Fault] = []
-        self.unrecovered: list[Fault] = []
-        """The faults that were undone before the service had recovered."""
         self.path = samples
-        """The sample file; None if the samples are not kept."""
-        self.digest = ""
-        """SHA-256 of that file, when the probe has ended."""
-        self.began = 0.0
-        """The monotonic time from which samples count."""
-        self.started = ""
-        """The date and time of that moment, ISO 8601."""
         self._settle = settle
         self._journal = journal
         self._stack = ExitStack()
         self._file: SampleFile | None = None
         self._program: processes.Program | None = None
         self._pipe = -1
-        self._halted = False
         self._has_baseline = False
         self._broken = ""
         self._reading = threading.Lock()
@@ -155,9 +120,9 @@ class Probe:
     def __enter__(self) -> Self:
         with self._stack as stack:
             file = self._start(stack)
+            self.count_from(file.head["t0"])
             if self._settle > 0:
                 self._await_success(file)
-            self.count_from(self.began or clock.now())
             # The start succeeded, so the cleanup moves to `__exit__`.
             self._stack = stack.pop_all()
         return self
@@ -165,17 +130,11 @@ class Probe:
     def __exit__(self, *_: object) -> None:
         self._stack.close()
 
-    def count_from(self, moment: float) -> None:
-        """Ignores the samples before ``moment``, which is on the monotonic clock."""
-        self.began = moment
-        started = clock.wall() - timedelta(seconds=clock.now() - moment)
-        self.started = started.isoformat(timespec="milliseconds")
-
     def halt(self) -> None:
         """Stops sending without waiting for requests in flight, so that several probes can stop at once. Idempotent."""
-        if self._program is not None and self._program.code is None and not self._halted:
-            self._halted = True
+        if self._program is not None and self._program.code is None and not self.is_halted:
             os.write(self._pipe, b"stop")
+        super().halt()
 
     @contextmanager
     def fault(self, name: str) -> Iterator[Mark]:
@@ -191,21 +150,21 @@ class Probe:
 
     def samples(self) -> list[Sample]:
         """Returns all samples since the first success. Those lost in a tunnel count as missed. Thread-safe."""
-        samples = self._recorded_samples()
+        samples = super().samples()
         return _as_missed(samples, self.target.lost_in_tunnel(samples))
 
     def has_timeouts(self) -> bool:
         """Whether a request has timed out so far, even if `samples` blames that on a slow tunnel."""
-        return any(sample.outcome is RequestOutcome.TIMEOUT for sample in self._recorded_samples())
+        return any(sample.outcome is RequestOutcome.TIMEOUT for sample in super().samples())
 
-    def _recorded_samples(self) -> list[Sample]:
+    def _file_samples(self) -> list[Sample]:
         if self._file is None:
             return []
 
         with self._reading:
             if self._program is not None:
                 self._file.more()
-            return [s for s in self._file.samples if (s.sent or s.scheduled) >= self.began]
+            return list(self._file.samples)
 
     def outage(self) -> Outage:
         """Returns the analysis of the samples; inside the block, of those so far.
@@ -223,25 +182,20 @@ class Probe:
         - Rates and percentiles start at the first fault, so that earlier traffic does not dilute the errors. A failed
           request counts as infinitely slow.
         """
-        ordered = sorted(self.samples(), key=lambda s: s.k)
         target = self.target
 
         # The service may have failed these requests too, so no objective can pass.
-        lost = target.lost_in_tunnel(self._recorded_samples())
+        lost = target.lost_in_tunnel(super().samples())
         broken = self._broken
         if lost and not broken:
             broken = f"{len(lost)} of the requests failed while the tunnel through the API server was slow or down"
 
-        return Outage(
-            ordered,
-            tuple(self.faults),
-            self.objective,
-            broken,
-            self.began,
+        return replace(
+            super().outage(),
+            broken=broken,
             relayed=target.relayed,
             unseen=target.blind_spot,
             has_baseline=self._has_baseline,
-            unrecovered=tuple(self.unrecovered),
         )
 
     def await_baseline(self, timeout: float = BASELINE) -> None:
@@ -259,52 +213,22 @@ class Probe:
         )
 
     def await_recovery(self, timeout: float = 60.0) -> None:
-        """Waits until the service has recovered from the last fault: no errors for `STEADY_SECONDS`, or for the time
-        that `calm` returns if errors were intermittent.
+        """Waits until the service has recovered from the last fault: five successes in a row that span one second, or
+        up to five seconds if errors were intermittent.
 
         Raises `WaitTimeout` after ``timeout`` seconds.
         """
-        condition = f"{self.target.name} has answered {STEADY_COUNT} times in a row over {STEADY_SECONDS:g} s or more"
         since = self.faults[-1].end if self.faults else None
-        errors = self.outage().steady_errors if self._has_baseline else None
-        if errors and errors.explain(self.outage().counted.samples):
-            timeout = min(timeout, CALM + self.timeout)  # these errors will not end
-
-        def describe(streak: tuple[list[Sample], float]) -> str:
-            successes, _ = streak
-            return f"{len(successes)} successes in a row; {self._describe_last_sample()}"
+        if self.outage().has_only_steady_errors:
+            timeout = min(timeout, LONGEST_STEADY + self.timeout)  # these errors will not end
 
         eventually(
-            lambda: _latest_successes(self.samples(), since or 0.0),
-            what=condition,
+            lambda: self.steady_until(since or 0.0),
+            what=f"{self.name} answers steadily",
             timeout=timeout,
-            interval=0.03,
-            accept=_is_steady,
-            describe=describe,
-        )
-
-    def steady_until(self, since: float) -> float:
-        """Returns when the latest success was sent, if the requests after ``since`` show a recovery; otherwise minus
-        infinity. Times are on the monotonic clock."""
-        successes, seconds = _latest_successes(self.samples(), since)
-        if not _is_steady((successes, seconds)):
-            return -math.inf
-
-        # A few slow responses span that time too, but say little about the requests after them.
-        sent = [sample.sent for sample in successes]
-        return max(sent) if max(sent) - min(sent) >= seconds else -math.inf
-
-    def judge(
-        self, judge: Judge, subject: object = "", *, name: str = "", about: object = None
-    ) -> None:
-        """Reports the findings and measurements for the probe's objective, and the timeline. ``subject``, ``name`` and
-        ``about`` are as for `Judge.failed`; the subject defaults to the target.
-
-        Raises `UsageError` if the probe has no objective.
-        """
-        subject = subject or ObjectRef.for_name(self.target.name)
-        summary.judge(
-            self, self.outage(), judge, str(subject), name=name, about=about or ref_of(subject)
+            growth=1.05,
+            accept=math.isfinite,
+            describe=lambda _: self.describe_latest(),
         )
 
     def _start(self, stack: ExitStack) -> SampleFile:
@@ -366,27 +290,18 @@ class Probe:
             return min((s.sent for s in file.samples if s.ok), default=0.0)
 
         try:
-            self.began = eventually(
+            first_success = eventually(
                 success,
                 timeout=self._settle,
                 interval=0.02,
-                describe=lambda _: self._describe_last_sample(),
+                describe=lambda _: self.describe_latest(),
             )
         except WaitTimeout as error:
             problem = f"{self.target.name} was never up: no success within {error.waited:.1f} s; {error.last}"
             remedy = "make sure that the target responds before the fault is injected"
             raise Inconclusive(problem, remedy=remedy) from error
 
-    def _describe_last_sample(self) -> str:
-        samples = self._file.samples if self._file else []
-        done = [sample for sample in samples if sample.outcome is not RequestOutcome.MISSED]
-        if not done:
-            return "no request has completed yet"
-
-        last = done[-1]
-        if last.detail:
-            return f"last seen: {last.outcome} ({last.detail})"
-        return f"last seen: {last.outcome}"
+        self.count_from(first_success)
 
     def _end(self, program: processes.Program, file: SampleFile, entry: int, log: Path) -> None:
         """Stops the process, waits for requests in flight, and reads the remaining samples."""
@@ -472,32 +387,3 @@ def _as_missed(samples: list[Sample], numbers: set[int]) -> list[Sample]:
         else:
             result.append(sample)
     return result
-
-
-def _is_steady(streak: tuple[list[Sample], float]) -> bool:
-    """Returns whether a result of `_latest_successes` shows a recovery."""
-    successes, seconds = streak
-    if len(successes) < STEADY_COUNT:
-        return False
-    return successes[-1].done - successes[0].sent >= seconds
-
-
-def _latest_successes(samples: Sequence[Sample], since: float) -> tuple[list[Sample], float]:
-    """Returns the successes after the last failure, and the seconds that they must span to count as a recovery."""
-    sent = [s for s in samples if s.outcome is not RequestOutcome.MISSED and s.sent >= since]
-
-    # Ordered by send time, as in `Outage.recovery_of`: a frozen server responds late.
-    failures = sorted(s.sent for s in sent if not s.ok)
-    last_failure = max(failures, default=-math.inf)
-    start = max(last_failure, blind(samples, STEADY_SECONDS, since))
-    successes = [s for s in sent if s.ok and s.sent > start]
-
-    # If some requests succeed and others time out, those in flight may still fail.
-    completed = {s.k for s in samples}
-    in_flight = min((s.k for s in successes), default=0)
-    while in_flight in completed:
-        in_flight += 1
-
-    certain = [s for s in successes if s.k < in_flight]
-    certain.sort(key=lambda s: s.done)
-    return certain, calm(failures)

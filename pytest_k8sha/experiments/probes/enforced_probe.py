@@ -62,7 +62,7 @@ class _EnforcedProbe(Probe):
         was_interrupted = any(part is not None for part in exception)
         awaits_verdict = self.objective is not None and self._verdict is None
         try:
-            if awaits_verdict and not (was_interrupted or self._halted):
+            if awaits_verdict and not (was_interrupted or self.is_halted):
                 self._await_effects()
         finally:
             super().__exit__(*exception)

@@ -21,15 +21,12 @@ from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.experiments.probes.interval import Interval, worst
 from pytest_k8sha.experiments.probes.objective import TIMES, Clause, Objective
+from pytest_k8sha.experiments.probes.recovery import STEADY_COUNT, STEADY_SECONDS, steady
 from pytest_k8sha.experiments.probes.sample import RequestOutcome, Sample
 from pytest_k8sha.experiments.probes.windows import Course, Window, blind, course, quantile
 
 MISSED_ALLOWED = 0.1
 """If a larger share of the samples was missed, rates and percentiles are inconclusive."""
-
-STEADY_COUNT = 5
-STEADY_SECONDS = 1.0
-"""A service has recovered after `STEADY_COUNT` consecutive successes that span this many seconds."""
 
 LEAST = STEADY_COUNT
 """The minimum number of requests for "no errors" to be meaningful. A probe that waited for a steady state has sent that
@@ -152,6 +149,8 @@ class Outage:
     """Whether a baseline was measured before the first fault. If so, existing errors do not fail a clause."""
     unrecovered: Sequence[Fault] = ()
     """The faults that were undone before the service had recovered. The outage then has no known length."""
+    stable: float = 0.0
+    """The least seconds without a failure that show a recovery (see `experiments.probes.recovery.steady`)."""
     on_verdict: Callable[[], None] | None = field(default=None, repr=False, compare=False)
     """Called when `verdict` evaluates the probe's own objective."""
 
@@ -161,6 +160,11 @@ class Outage:
         if not (self.has_baseline and self.faults):
             return None
         return SteadyErrors.before(self.samples, min(fault.start for fault in self.faults))
+
+    @property
+    def has_only_steady_errors(self) -> bool:
+        """Whether requests failed before the fault, and no more of them since."""
+        return bool(self.steady_errors and self.steady_errors.explain(self.counted.samples))
 
     @cached_property
     def _course(self) -> Course:
@@ -206,9 +210,7 @@ class Outage:
     @property
     def failures(self) -> list[Sample]:
         """The requests that failed."""
-        return [
-            s for s in self.samples if s.outcome not in {RequestOutcome.OK, RequestOutcome.MISSED}
-        ]
+        return [sample for sample in self.samples if sample.failed]
 
     @property
     def never_up(self) -> bool:
@@ -289,41 +291,38 @@ class Outage:
         """Returns the seconds from a fault until the service had recovered.
 
         With s = sent and d = done: [s(last failure) - inject_end, d(first OK after it) - inject_start]. Every failure
-        until the next fault is attributed to this one, since effects may be delayed. Without a failure, the first OK
-        after the fault bounds an outage that may have been missed. Unbounded until `STEADY_COUNT` successes over
-        `STEADY_SECONDS` follow the last failure. If missed samples left a gap that long, a failure may have lasted to
-        its end, and the upper bound counts from there.
+        until the next fault is attributed to this one, since effects may be delayed. A fault that comes before the
+        service has recovered does not restart the clock. Without a failure, the first OK after the fault bounds an
+        outage that may have been missed. Unbounded until the successes are steady. If missed samples left a gap of
+        `STEADY_SECONDS`, a failure may have lasted to its end, and the upper bound counts from there.
         """
-        next_fault_at = min(
-            (other.start for other in self.faults if other.start > fault.start), default=math.inf
-        )
-        # The fault may also break a request that was in flight when it began.
-        affected = [
-            s
-            for s in self.samples
-            if s.outcome is not RequestOutcome.MISSED and s.done >= fault.start
-        ]
-        failures = [s for s in affected if not s.ok and s.sent < next_fault_at]
-        lo = 0.0
-        last_missed_at = blind(self.samples, STEADY_SECONDS, fault.start, next_fault_at)
-        last_doubt_at = max(fault.start, last_missed_at)
-        if failures:
-            last_failure_at = max(s.sent for s in failures)
-            if fault.end is not None:
-                lo = max(0.0, last_failure_at - fault.end)
-            last_doubt_at = max(last_doubt_at, last_failure_at)
+        successes = self._successes_after(fault)
+        recovered = min((sample.sent for sample in successes), default=math.inf)
 
-        successes = sorted(
-            (s for s in affected if s.ok and s.sent > last_doubt_at), key=lambda s: s.done
-        )
-        steady = (
-            len(successes) >= STEADY_COUNT
-            and successes[-1].done - successes[0].sent >= STEADY_SECONDS
-        )
-        if self.broken or not steady:
+        failures = [sample.sent for sample in self.failures if sample.sent < recovered]
+        lo = 0.0
+        if failures and fault.end is not None:
+            lo = max(0.0, max(failures) - fault.end)
+        if self.broken or not successes:
             return Interval(lo, math.inf)
 
-        return Interval(lo, max(lo, successes[0].done - fault.start))
+        first_answer = min(sample.done for sample in successes)
+        return Interval(lo, max(lo, first_answer - fault.start))
+
+    def _successes_after(self, fault: Fault) -> list[Sample]:
+        """Returns the successes from the recovery from a fault on; empty if there was none."""
+        for until in sorted(other.start for other in self.faults if other.start > fault.start):
+            # The next fault may have broken a request that was in flight when it began.
+            own = [s for s in self.samples if (s.sent if s.ok else s.done or s.scheduled) <= until]
+            successes = steady(own, fault.start, stable=self.stable)
+            if successes:
+                return successes
+
+            if not any(fault.start <= sample.sent < until for sample in self.failures):
+                gap = blind(self.samples, STEADY_SECONDS, fault.start, until)
+                return [s for s in self.samples if s.ok and s.sent > max(fault.start, gap)]
+
+        return steady(self.samples, fault.start, stable=self.stable)
 
     def figure(self, clause: Clause) -> Interval:
         """Returns the metric that a clause limits. Raises `UsageError` for recovery if no fault was marked."""
@@ -393,7 +392,7 @@ class Outage:
             reason = self.broken
         elif self.steady_errors:
             # Errors that never end have no time of recovery.
-            if clause.figure == "recovery" or self.steady_errors.explain(self.counted.samples):
+            if clause.figure == "recovery" or self.has_only_steady_errors:
                 verdict = Verdict.INCONCLUSIVE
                 reason = f"{self.steady_errors}, so the fault's own effect is unknown"
             else:

@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.wait import wait_at_most
-from pytest_k8sha.experiments.probes.availability import CALM
 from pytest_k8sha.experiments.probes.fault_events import FaultEvent, FaultObserver
 from pytest_k8sha.experiments.probes.objective import TIMES, Clause
 from pytest_k8sha.experiments.probes.outage import Fault
+from pytest_k8sha.experiments.probes.recovery import LONGEST_STEADY
 
 if TYPE_CHECKING:
     from pytest_k8sha.experiments.probes.availability import Probe
@@ -82,7 +82,7 @@ class RecoveryWatch(FaultObserver):
             return still_fails and self.has_missed_a_limit()
 
         # A recovery just within the limit takes some more time to be confirmed.
-        allowed = [clause.limit + probe.timeout + CALM for clause in self._time_limits()]
+        allowed = [clause.limit + probe.timeout + LONGEST_STEADY for clause in self._time_limits()]
         goal = f"{probe.target.name} recovers"
         wait_at_most(is_decided, goal=goal, timeout=max([seconds, *allowed]), growth=1.05)
         return steady_until

@@ -55,6 +55,11 @@ class Sample(NamedTuple):
     def ok(self) -> bool:
         return self.outcome is RequestOutcome.OK
 
+    @property
+    def failed(self) -> bool:
+        """Whether the target failed the request. A missed one says nothing about the target."""
+        return self.outcome not in {RequestOutcome.OK, RequestOutcome.MISSED}
+
 
 def completed(samples: Iterable[Sample], first: int) -> list[Sample]:
     """Returns the sent requests from number ``first`` up to the first one in flight, which may still fail."""

@@ -21,7 +21,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.experiments.probes.interval import Interval
     from pytest_k8sha.experiments.probes.objective import Objective
     from pytest_k8sha.experiments.probes.outage import Fault, Judgement, Outage
-    from pytest_k8sha.experiments.probes.target import Target
     from pytest_k8sha.experiments.probes.windows import Window
 
 WINDOWS_KEPT = 200
@@ -31,9 +30,9 @@ STEPS = 240
 
 
 class Probe(Protocol):
-    """The part of a `pytest_k8sha.experiments.probes.availability.Probe` that a summary needs."""
+    """The part of a `pytest_k8sha.experiments.probes.source.Source` that a summary needs."""
 
-    target: Target
+    name: str
     rate: float
     timeout: float
     objective: Objective | None
@@ -109,7 +108,7 @@ def summary(
 
     return {
         "subject": subject,
-        "target": probe.target.name,
+        "target": probe.name,
         "rate": probe.rate,
         "timeout": probe.timeout,
         "started": probe.started,

@@ -125,7 +125,7 @@ def test_a_slow_tunnel_does_not_hide_the_timeouts_that_a_policy_may_cause(
     target.monitor.connect()
 
     probe = availability(target)
-    monkeypatch.setattr(probe, "_recorded_samples", lambda: [timed_out])
+    monkeypatch.setattr(probe, "_read_samples", lambda: [timed_out])
     cluster = SimpleNamespace(resource=lambda *_: SimpleNamespace(list=lambda _: policies))
     frontend = SimpleNamespace(namespace="shop")
 

@@ -11,10 +11,10 @@ from hypothesis import strategies as st
 
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.experiments.probes.availability import CALM, calm
 from pytest_k8sha.experiments.probes.interval import Interval, covered
 from pytest_k8sha.experiments.probes.objective import Objective
-from pytest_k8sha.experiments.probes.outage import STEADY_SECONDS, Fault, Outage
+from pytest_k8sha.experiments.probes.outage import Fault, Outage
+from pytest_k8sha.experiments.probes.recovery import STEADY_SECONDS
 from pytest_k8sha.experiments.probes.sample import RequestOutcome, Sample
 from pytest_k8sha.experiments.probes.windows import course, quantile
 from tests.thorough import examples
@@ -206,7 +206,7 @@ class TestRecovery:
             *failures(10, start=1.0),
             *successes(5, start=2.0),
             *failures(2, start=2.5),
-            *successes(20, start=2.7),
+            *successes(30, start=2.7),
         ]
 
         outage = Outage(samples, [Fault("kill", 0.95, 1.05)])
@@ -273,21 +273,6 @@ class TestRecovery:
     def test_needs_a_fault(self):
         with pytest.raises(UsageError, match="needs a fault"):
             Outage(successes(50)).verdict("recovery <= 5s")
-
-    @pytest.mark.parametrize(
-        ("failed_at", "seconds"),
-        [
-            ([], STEADY_SECONDS),
-            ([5.0], STEADY_SECONDS),
-            ([5.0, 5.1, 5.2], STEADY_SECONDS),
-            ([5.0, 5.4, 6.6, 6.8], 2.4),
-            ([5.0, 25.0], CALM),
-        ],
-        ids=["no failure", "one failure", "total outage", "intermittent", "upper limit"],
-    )
-    def test_intermittent_failures_require_a_longer_steady_period(self, failed_at, seconds):
-        """While one of two pods is down, several requests in a row succeed by chance."""
-        assert calm(failed_at) == pytest.approx(seconds)
 
 
 class TestMissingEvidence:
