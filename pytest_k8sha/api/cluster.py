@@ -11,7 +11,7 @@ from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Self
+from typing import TYPE_CHECKING, Any, Self, overload
 
 from pytest_k8sha.api.running_test import NamespaceUse, RunningTest, never_skipped
 from pytest_k8sha.clusters.cluster import ConnectedCluster
@@ -43,6 +43,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.assertions.answers import ReachResult, YesOrNo
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.experiments.faults.blocks.faults import WorkloadFaults
+    from pytest_k8sha.experiments.faults.blocks.members import Members, WorkloadMembers
     from pytest_k8sha.experiments.traffic.destination import TrafficSpec
     from pytest_k8sha.experiments.traffic.users import TrafficStats
     from pytest_k8sha.experiments.writes.result import Writes
@@ -67,14 +68,19 @@ class Cluster(ConnectedCluster):
 
     The methods that send traffic, inject faults and run checks first wait for the workloads that the test has applied.
     A fault needs its own workload to be ready, and returns after it is undone and the workload is ready again. It needs
-    the impact ceiling *disrupt*, and raises `Inconclusive` if its effect was not measured.
+    the impact ceiling *disrupt*, and raises `Inconclusive` if its effect was not measured. Faults nest: inside the
+    block of another, the workload need not be ready, and must be so again after the outermost block.
+
+    ``members`` selects the pods of a fault, by default one: a number, ``"minority"``, ``"majority"``, ``"all"``, the
+    ``"leader"`` or the ``"followers"`` of a [supported database](databases.md), a label selector such as
+    ``"role=primary"``, a list of names, or a function that takes the cluster and returns one or several names.
+    ``accept`` names the [risks](fault-injection.md#phases-of-an-experiment) that the fault may take.
 
     Everything is read on first use. With ``ephemeral`` the cluster and its objects are deleted after the run, so the
     journal holds only changes outside it.
     """
 
     running_test: RunningTest | None = None
-    _active_fault = ""
     _is_in_once = False
 
     def _test(self) -> RunningTest:
@@ -252,19 +258,74 @@ class Cluster(ConnectedCluster):
 
     # Faults that are undone before the method returns
 
-    def kill(self, reference: Reference, namespace: str = "", *, container: str = "") -> str:
-        """Sends SIGKILL to a container of one pod of a workload, and returns the pod's name::
+    @overload
+    def kill(
+        self, reference: Reference, namespace: str = "", *, members: None = None, **options: Any
+    ) -> str: ...
+
+    @overload
+    def kill(
+        self, reference: Reference, namespace: str = "", *, members: Members, **options: Any
+    ) -> list[str]: ...
+
+    def kill(  # type: ignore[misc]
+        self,
+        reference: Reference,
+        namespace: str = "",
+        *,
+        members: Members | None = None,
+        container: str = "",
+        process: str = "",
+        signal: str = "KILL",
+        lose_data: bool = False,
+        accept: Collection[str] = (),
+    ) -> str | list[str]:
+        """Sends SIGKILL to a container of one pod of a workload, and returns the pod's name. With ``members``, it hits
+        those pods at once, and returns the list of their names::
 
             with cluster.traffic("service/shop") as users:
                 cluster.kill("deployment/shop")
             assert users.downtime < 5
 
-        It takes the ready pod with the fewest restarts; write ``pod/NAME`` for a certain one. ``container`` defaults
-        to the first. As after a crash, the pod keeps its ``emptyDir``, which `pod_lost` destroys. If the provider
-        cannot kill a container, the pod is deleted without a grace period.
+            cluster.kill("statefulset/db", members="leader", process="postgres", signal="INT")
+            cluster.kill("statefulset/db", members="minority", lose_data=True)
+
+        ``container`` defaults to the first. As after a crash, the pod keeps its volumes, also an ``emptyDir``. With
+        ``lose_data``, the pod and its PersistentVolumeClaims are deleted, so it returns with empty volumes. If the
+        provider cannot kill a container, the pod is deleted without a grace period.
+
+        On kind, another ``signal`` goes to the container's main process, and any signal to all processes named
+        ``process``. They must end. The kubelet starts a container again without its back-off, and no longer has the
+        log of the previous one from the second restart on.
         """
-        with self._faults("kill") as faults:
-            return faults.kill(self._ready_workload(reference, namespace), container)
+        name = signal.upper().removeprefix("SIG")
+        action = "signal" if process or name != "KILL" else "container-kill"
+        options = {"container": container, "process": process, "signal": name, "accept": accept}
+        with self._pod_fault(
+            "kill", action, reference, namespace, members, lose_data=lose_data, **options
+        ) as names:
+            return names[0] if members is None else names
+
+    def delete_pods(
+        self,
+        reference: Reference,
+        namespace: str = "",
+        *,
+        members: Members = 1,
+        lose_data: bool = False,
+        accept: Collection[str] = (),
+    ) -> list[str]:
+        """Deletes pods of a workload at once, with their grace period, and returns their names::
+
+            cluster.delete_pods("statefulset/broker", members="all")
+
+        With ``lose_data``, their PersistentVolumeClaims are deleted too.
+        """
+        options = {"lose_data": lose_data, "accept": accept}
+        with self._pod_fault(
+            "delete_pods", "delete", reference, namespace, members, **options
+        ) as names:
+            return names
 
     def drain(
         self, reference: Reference, namespace: str = "", *, timeout: float = READY_TIMEOUT
@@ -346,28 +407,80 @@ class Cluster(ConnectedCluster):
 
     # Faults that last for a block
 
-    def pod_lost(self, reference: Reference, namespace: str = "") -> AbstractContextManager[str]:
+    @overload
+    def pod_lost(
+        self, reference: Reference, namespace: str = "", *, members: None = None, **options: Any
+    ) -> AbstractContextManager[str]: ...
+
+    @overload
+    def pod_lost(
+        self, reference: Reference, namespace: str = "", *, members: Members, **options: Any
+    ) -> AbstractContextManager[list[str]]: ...
+
+    def pod_lost(  # type: ignore[misc]
+        self,
+        reference: Reference,
+        namespace: str = "",
+        *,
+        members: Members | None = None,
+        lose_data: bool = False,
+        accept: Collection[str] = (),
+    ) -> AbstractContextManager[str | list[str]]:
         """Stops one pod of a workload, or the given pod, keeps it down during the block, and yields its name::
 
             with cluster.traffic("service/shop", objective="recovery <= 10s"):
                 with cluster.pod_lost("deployment/shop") as pod:
                     print(pod, "is down")
 
-        Kubernetes neither restarts nor replaces it. On kind its containers get SIGKILL, and on other clusters the
-        kubelet stops them. On simulated nodes the pod is deleted.
+        With ``members``, it stops those pods, and yields the list of their names. Kubernetes neither restarts nor
+        replaces them. On kind the containers get SIGKILL, and on other clusters the kubelet stops them. On simulated
+        nodes the pods are deleted.
 
         To keep the pod down, its containers get an invalid image name, which admission policies must allow. After the
         block it runs again with new containers. A pod with an ``emptyDir`` or another ephemeral volume is deleted
-        instead, so its replacement starts without that data.
+        instead, so its replacement starts without that data. With ``lose_data``, so are its PersistentVolumeClaims.
 
         At the end of the block, this and each other fault stays until running traffic has recovered, or has missed a
         time limit of its objective. That wait ends after 30 s, unless the objective allows more. If the block raises,
         the fault is undone at once. The test fails if the fault hits no pod of the workload. On a copy of a
         cluster, an empty block also fails if it leaves the workload without a ready pod.
         """
-        return self._fault_block(
-            "pod_lost", lambda faults: faults.pod_lost(self._ready_workload(reference, namespace))
+        options = {"lose_data": lose_data, "accept": accept}
+        is_empty = caller.opens_empty_block()
+        fault = self._pod_fault(
+            "pod_lost", "stop", reference, namespace, members, is_empty=is_empty, **options
         )
+
+        @contextmanager
+        def block() -> Iterator[str | list[str]]:
+            with fault as names:
+                yield names[0] if members is None else names
+
+        return must_enter("cluster.pod_lost", block())
+
+    def frozen(
+        self,
+        reference: Reference,
+        namespace: str = "",
+        *,
+        members: Members = 1,
+        container: str = "",
+        process: str = "",
+        accept: Collection[str] = (),
+    ) -> AbstractContextManager[list[str]]:
+        """Sends SIGSTOP to a container of pods on kind, or only to its processes named ``process``, and SIGCONT after
+        the block. Yields the names of the pods::
+
+            with cluster.writes("statefulset/db", objective="recovery <= 30s"):
+                with cluster.frozen("statefulset/db", members="leader"):
+                    pass
+
+        Their connections stay open, and get no response. A liveness probe may restart a container meanwhile.
+        """
+        self.require_real_pods("frozen")
+        options = {"container": container, "process": process, "accept": accept}
+        fault = self._pod_fault("frozen", "freeze", reference, namespace, members, **options)
+        return must_enter("cluster.frozen", fault)
 
     def node_lost(self, reference: Reference, namespace: str = "") -> AbstractContextManager[str]:
         """Stops the worker with most of the workload's pods during the block, and yields its name::
@@ -447,6 +560,38 @@ class Cluster(ConnectedCluster):
 
         return self._fault_block("cpu_flooded", inject)
 
+    @contextmanager
+    def _pod_fault(
+        self,
+        verb: str,
+        action: str,
+        reference: Reference,
+        namespace: str,
+        members: Members | None,
+        **options: Any,
+    ) -> Iterator[list[str]]:
+        """Runs an ``action`` of experiment files on members of a workload, and yields their names. ``verb`` names the
+        calling method."""
+        from pytest_k8sha.experiments.faults.blocks import pods
+        from pytest_k8sha.experiments.faults.blocks.members import validate
+
+        self._test().permit(self, verb, Impact.DISRUPT)
+        is_empty = options.pop("is_empty", False)
+        spec = pods.spec_of(verb, action, **options)
+        validate(members)
+
+        with never_skipped(verb):
+            workload = self._members_of(reference, namespace)
+            with pods.injected(workload, members or 1, spec, is_empty=is_empty) as names:
+                yield names
+
+    def _members_of(self, reference: Reference, namespace: str) -> WorkloadMembers:
+        from pytest_k8sha.experiments.faults.blocks.members import WorkloadMembers
+
+        workload = self._ready_workload(reference, namespace)
+        where = workload["metadata"].get("namespace", "")
+        return WorkloadMembers(self, workload, partial(self._test().databases_in, self, where))
+
     def _fault_block[T](
         self, verb: str, inject: Callable[[WorkloadFaults], AbstractContextManager[T]]
     ) -> AbstractContextManager[T]:
@@ -468,22 +613,17 @@ class Cluster(ConnectedCluster):
 
         test = self._test()
         test.permit(self, verb, Impact.DISRUPT)
-        if self._active_fault:
-            raise UsageError(
-                f"`{verb}` cannot start during `{self._active_fault}`: a cluster has one fault at a time",
-                remedy="put one fault after the other",
-            )
-
-        self._active_fault = verb
-        try:
-            with never_skipped(verb):
-                yield WorkloadFaults(self, test.routes, is_block_empty)
-        finally:
-            self._active_fault = ""
+        with never_skipped(verb):
+            yield WorkloadFaults(self, test.routes, is_block_empty)
 
     def _ready_workload(self, reference: Reference, namespace: str) -> Object:
-        # The StatefulSet that the test has just applied may not have created this pod yet.
+        from pytest_k8sha.experiments.faults.experiment import running_on
+
         target = self._target(reference, namespace)
+        if running_on(self):  # that fault may keep it from being ready
+            return target.get()
+
+        # The StatefulSet that the test has just applied may not have created this pod yet.
         is_pod = resolve(self.client, target.kind).kind == "Pod"
         pod = target.find() if is_pod else None
         if is_pod and pod is None:
@@ -836,7 +976,7 @@ class Cluster(ConnectedCluster):
 
         # The application may call the other clusters whose addresses the test has asked for.
         for address in list(test.addresses.values()):  # a copy, because another thread may add one
-            if address.cluster is not self:
+            if address.cluster.name != self.name:
                 test.await_backends(address.cluster, deadline.left)
                 address.await_routing()
 

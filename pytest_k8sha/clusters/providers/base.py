@@ -202,6 +202,28 @@ class SupportsFreezeNodes(Protocol):
         """Pauses every node until `Faults.heal`. The nodes keep their addresses."""
 
 
+class Process(NamedTuple):
+    """A process of a container. ``pid`` is its number on the node."""
+
+    pid: str
+    name: str
+    is_stopped: bool
+
+
+@runtime_checkable
+class SupportsProcesses(Protocol):
+    """`Faults` that reach the single processes of a container. ``container`` is the id in the pod's status."""
+
+    def processes(self, node: str, container: str) -> list[Process]:
+        """Returns the processes that have not ended, the oldest first."""
+
+    def signal(self, node: str, pids: Sequence[str], signal: str) -> None:
+        """Sends a signal, such as ``TERM``. `Faults.thaw_container` undoes ``STOP``."""
+
+    def remove_container(self, node: str, container: str) -> None:
+        """Removes a container that has ended from the runtime. Idempotent."""
+
+
 @dataclass(frozen=True)
 class Address:
     """The other side of a partition. ``port`` is a TCP port for measuring the effect. With ``only_port`` only that port

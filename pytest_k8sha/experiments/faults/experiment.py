@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
+from contextvars import ContextVar
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
@@ -152,13 +153,13 @@ class Report:
         }
 
 
-_running: list[Experiment] = []
-"""The experiments of this process whose faults are in effect, the outermost first."""
+_running: ContextVar[tuple[Experiment, ...]] = ContextVar("running_experiments", default=())
+"""The experiments in whose blocks this thread is. Those of other threads run beside them, and end in any order."""
 
 
 def running_on(cluster: ConnectedCluster) -> list[Experiment]:
-    """Returns the experiments whose faults are in effect on a cluster, the outermost first."""
-    return [experiment for experiment in _running.copy() if experiment.cluster.name == cluster.name]
+    """Returns the experiments on a cluster that enclose the caller, the outermost first."""
+    return [experiment for experiment in _running.get() if experiment.cluster.name == cluster.name]
 
 
 class Experiment:
@@ -272,7 +273,7 @@ class Experiment:
 
             # From here on, the fault is undone whatever happens: a failed injection may have changed something too.
             first_error: BaseException | None = None
-            _running.append(self)
+            _running.set((*_running.get(), self))
             try:
                 self._inject(plan)
                 self._prove(plan)
@@ -283,7 +284,7 @@ class Experiment:
                 first_error = error
                 raise
             finally:
-                _running.remove(self)
+                _running.set(tuple(each for each in _running.get() if each is not self))
                 self._undo(plan, first_error)
 
     @contextmanager

@@ -107,6 +107,8 @@ def _how_to_accept(order: ExperimentSpec, risks: list[str]) -> str:
         setting = f'the annotation `k8sha.dev/accept: "{names}"`'
     else:
         setting = f"`accept: {names}`"
+    if order.spec.pods:
+        setting += f" in an experiment file, or accept={sorted(risks)} in a test"
     return f"choose other targets, or accept the risk with {setting}"
 
 

@@ -159,6 +159,8 @@ ACTIONS: dict[str, dict[str, str]] = {
         "drain": "cordoned, and its pods evicted, budgets respected",
         "stop-kubelet": "the kubelet stops; its containers keep running",
         "partition": "the kubelet cannot reach the API server; its containers keep running",
+        "delay": "packets between its pods and the other side (`from`) are delayed by `latency`",
+        "loss": "the share `loss` of the packets between its pods and the other side is dropped",
     },
     "pods": {
         "delete": "deleted, with their grace period",
@@ -305,10 +307,20 @@ class Spec(Model):
             "loseData": self.lose_data,
         }
         for field, actions in _ACTIONS_OF_FIELD.items():
-            if is_given[field] and not (self.pods and self.action in actions):
+            has_block = self.pods or (self.nodes and actions is NETWORK_ACTIONS)
+            if is_given[field] and not (has_block and self.action in actions):
                 raise ValueError(
                     f"`{field}` is only allowed for these actions on pods: {', '.join(actions)}"
                 )
+
+    @property
+    def needs_provider(self) -> bool:
+        """Whether the fault acts on processes or machines, which only the cluster's provider can reach."""
+        actions = {
+            "nodes": {"stop", "stop-kubelet"},
+            "pods": {"container-kill", "signal", "freeze", "power-loss"},
+        }
+        return self.members is not None or self.action in actions.get(self.block, ())
 
     @property
     def is_graceful(self) -> bool:

@@ -7,7 +7,7 @@ name, node and volumes, and its controller does not replace it.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
@@ -44,7 +44,6 @@ def stopped(cluster: ConnectedCluster, pod: Object, container: str) -> Iterator[
     name = name_of(pod)
     namespace = pod["metadata"]["namespace"]
     pods = cluster.resource("v1", "Pod")
-    details = {"namespace": namespace, "pod": name, "container": container}
     description = f"container {container} of pod {namespace}/{name}"
 
     def is_stopped() -> bool:
@@ -53,10 +52,10 @@ def stopped(cluster: ConnectedCluster, pod: Object, container: str) -> Iterator[
             status["name"] == container and "running" not in status["state"] for status in statuses
         )
 
-    entry = undo.begin(cluster, description, undo_spec={"of": STOPPED_CONTAINER, **details})
+    entry = journal(cluster, pod, container)
     try:
         fault = Fault(f"{name} is stopped", clock.now())
-        _set_suffix(cluster, pod, container, SUFFIX)
+        break_images(cluster, pod, [container])
         timeout = STOP_TIMEOUT + pod["spec"].get("terminationGracePeriodSeconds", 30)
         try:
             eventually(
@@ -74,7 +73,7 @@ def stopped(cluster: ConnectedCluster, pod: Object, container: str) -> Iterator[
         if not is_stopped():
             raise Inconclusive(f"{description} was started again before the trial ended")
     finally:
-        restart(cluster, details)
+        restore_images(cluster, pod, [container])
         undo.end(cluster, entry)
 
 
@@ -93,32 +92,55 @@ def _require_same_image(pod: Object, container: str) -> None:
         )
 
 
-def restart(cluster: ConnectedCluster, details: Mapping[str, Any]) -> None:
-    """Restores the image name of a stopped container. Idempotent; a replaced pod is not changed."""
+def journal(cluster: ConnectedCluster, pod: Object, container: str) -> int:
+    """Journals that a container is about to be stopped, and returns the entry for `undo.end`."""
+    name = name_of(pod)
+    namespace = pod["metadata"]["namespace"]
+    details = {"of": STOPPED_CONTAINER, "namespace": namespace, "pod": name, "container": container}
+    return undo.begin(
+        cluster, f"container {container} of pod {namespace}/{name}", undo_spec=details
+    )
+
+
+def break_images(cluster: ConnectedCluster, pod: Object, containers: Collection[str]) -> None:
+    """Gives the containers invalid image names. Fails if the pod or an image has changed since ``pod`` was read."""
+    _set_suffix(cluster, pod, containers, SUFFIX)
+
+
+def restore_images(cluster: ConnectedCluster, pod: Object, containers: Collection[str]) -> None:
+    """Undoes `break_images`. Idempotent; a replaced pod is not changed."""
 
     def restore() -> bool:
-        pod = cluster.resource("v1", "Pod").find(details["pod"], details["namespace"])
-        if pod:
-            _set_suffix(cluster, pod, details["container"], "")
+        current = cluster.resource("v1", "Pod").find(name_of(pod), pod["metadata"]["namespace"])
+        if current:
+            _set_suffix(cluster, current, containers, "")
         return True
 
-    eventually(restore, what=f"the image of pod {details['pod']} is restored")
+    eventually(restore, what=f"the images of pod {name_of(pod)} are restored")
 
 
-def _set_suffix(cluster: ConnectedCluster, pod: Object, container: str, suffix: str) -> None:
-    """Makes ``suffix`` the suffix of a container's image name. The patch fails if the pod or its image has changed
-    since ``pod`` was read."""
+def restart(cluster: ConnectedCluster, details: Mapping[str, Any]) -> None:
+    """Undoes an entry of the `journal`."""
+    pod = {"metadata": {"name": details["pod"], "namespace": details["namespace"]}}
+    restore_images(cluster, pod, [details["container"]])
+
+
+def _set_suffix(
+    cluster: ConnectedCluster, pod: Object, containers: Collection[str], suffix: str
+) -> None:
+    operations = []
     for index, spec in enumerate(pod["spec"]["containers"]):
         image = spec["image"].removesuffix(SUFFIX) + suffix
         path = f"/spec/containers/{index}/image"
-        if spec["name"] == container and image != spec["image"]:
-            operations = [
-                {"op": "test", "path": "/metadata/uid", "value": pod["metadata"]["uid"]},
+        if spec["name"] in containers and image != spec["image"]:
+            operations += [
                 {"op": "test", "path": path, "value": spec["image"]},
                 {"op": "replace", "path": path, "value": image},
             ]
-            name = name_of(pod)
-            namespace = pod["metadata"]["namespace"]
-            cluster.resource("v1", "Pod").patch(
-                name, operations, namespace, content_type="application/json-patch+json"
-            )
+
+    if operations:
+        meta = pod["metadata"]
+        operations.insert(0, {"op": "test", "path": "/metadata/uid", "value": meta["uid"]})
+        cluster.resource("v1", "Pod").patch(
+            meta["name"], operations, meta["namespace"], content_type="application/json-patch+json"
+        )

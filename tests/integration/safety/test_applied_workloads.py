@@ -12,7 +12,8 @@ import pytest
 from pytest_k8sha import Inconclusive
 from pytest_k8sha.api import running_test
 from pytest_k8sha.plugin.fixture_support import cluster_check, inline_checks
-from pytest_k8sha.experiments.faults.blocks.faults import WorkloadFaults
+from contextlib import nullcontext
+from pytest_k8sha.experiments.faults.blocks import pods
 
 def deployment(name, seconds=0, paused=False, **pod):
     labels = {"app": name}
@@ -33,7 +34,7 @@ def test_a_check_waits(cluster, apply):
 
 def test_a_fault_waits_for_the_other_workloads_too(cluster, monkeypatch):
     cluster.apply([deployment("web"), deployment("backend", 4)])
-    monkeypatch.setattr(WorkloadFaults, "kill", lambda *_: available(cluster, "backend"))
+    monkeypatch.setattr(pods, "injected", lambda *_, **__: nullcontext([available(cluster, "backend")]))
     assert cluster.kill("deployment/web") == 1
 
 def test_a_broken_workload_is_named_and_waited_for_once(cluster, apply, monkeypatch):

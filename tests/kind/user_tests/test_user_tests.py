@@ -37,7 +37,7 @@ def chaos_mesh(team):
 
 
 @pytest.mark.parametrize(
-    "subject", ["verbs", "reach", "backup", "faults", "fault_targets", "writes"]
+    "subject", ["verbs", "reach", "backup", "faults", "fault_targets", "members", "writes"]
 )
 def test_each_call_accepts_what_works_and_rejects_what_is_broken(team, subject):
     file = TESTS / f"test_{subject}.py"

@@ -21,8 +21,8 @@ from pytest_k8sha.experiments.databases.database import database_ref
 from pytest_k8sha.experiments.databases.failover_trial import RESPONSE_TIMEOUT, Case
 from pytest_k8sha.experiments.databases.failover_verdict import judge_case
 from pytest_k8sha.experiments.databases.pod_database import PodDatabase
+from pytest_k8sha.experiments.faults.engines.containers import container_killer_of
 from pytest_k8sha.experiments.faults.engines.partition import partitioner_of
-from pytest_k8sha.experiments.faults.engines.pods import container_killer_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster

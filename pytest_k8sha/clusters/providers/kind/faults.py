@@ -14,7 +14,7 @@ from pytest_k8sha.core.errors import EnvironmentFailure, NotEvaluated, UsageErro
 from pytest_k8sha.core.wait import await_no_problem, eventually
 
 if TYPE_CHECKING:
-    from pytest_k8sha.clusters.providers.base import Address
+    from pytest_k8sha.clusters.providers.base import Address, Process
 
 COMPONENTS = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
 
@@ -104,6 +104,15 @@ class KindFaults:
 
     def thaw_container(self, node: str, container: str) -> None:
         self._inside.thaw(self._node(node).name, container)
+
+    def processes(self, node: str, container: str) -> list[Process]:
+        return self._inside.processes(self._node(node).name, container)
+
+    def signal(self, node: str, pids: Sequence[str], signal: str) -> None:
+        self._inside.signal(self._node(node).name, pids, signal)
+
+    def remove_container(self, node: str, container: str) -> None:
+        self._inside.remove(self._node(node).name, container)
 
     def partition(self, node: str, pod: str, addresses: Sequence[Address]) -> None:
         self._partitions.partition(self._node(node).name, pod, addresses)

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import struct
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.clusters.providers.base import Process
 from pytest_k8sha.core.errors import EnvironmentFailure
 from pytest_k8sha.core.wait import eventually
 
@@ -12,6 +15,15 @@ if TYPE_CHECKING:
 
 _CTR = ("ctr", "--namespace=k8s.io")
 """The namespace of containerd that the kubelet's containers live in."""
+
+_REMOVE_CONTAINER = (
+    *("curl", "--silent", "--show-error", "--fail", "--max-time", "30", "--noproxy", "*"),
+    *("--unix-socket", "/run/containerd/containerd.sock", "--http2-prior-knowledge"),
+    *("--header", "Content-Type: application/grpc", "--header", "TE: trailers"),
+    *("--data-binary", "@-", "--output", "/dev/null"),
+    "http://localhost/runtime.v1.RuntimeService/RemoveContainer",
+)
+"""Calls the CRI, whose containers ``ctr`` cannot remove. Not every node image has ``crictl``."""
 
 _UNIT = "kubelet"
 _DEADLINE = 90.0
@@ -61,7 +73,7 @@ class NodeProcesses:
 
             new_pids = set(pids) - stopped  # since the last poll; an exited process does not matter
             if new_pids:
-                self._engine.execute(node, "kill", "-STOP", *sorted(new_pids), check=False)
+                self.signal(node, sorted(new_pids), "STOP")
                 stopped.update(new_pids)
             return not new_pids
 
@@ -72,7 +84,31 @@ class NodeProcesses:
         """Nothing happens when the container is gone."""
         pids = self._pids(node, container)
         if pids:
-            self._engine.execute(node, "kill", "-CONT", *pids, check=False)
+            self.signal(node, pids, "CONT")
+
+    def signal(self, node: str, pids: Sequence[str], name: str) -> None:
+        """A process that has ended meanwhile is no error."""
+        self._engine.execute(node, "kill", f"-{name}", *pids, check=False)
+
+    def processes(self, node: str, container: str) -> list[Process]:
+        pids = self._pids(node, container)
+        if not pids:
+            return []
+
+        command = "ps", "-o", "pid=,stat=,comm=", "--sort=start_time,pid", "-p", ",".join(pids)
+        processes = []
+        for line in self._engine.execute(node, *command, check=False).stdout.splitlines():
+            pid, state, name = line.split(maxsplit=2)
+            if not state.startswith("Z"):
+                processes.append(Process(pid, name, is_stopped=state.startswith("T")))
+        return processes
+
+    def remove(self, node: str, container: str) -> None:
+        # A RemoveContainerRequest has the id as field 1, and gRPC puts a flag and the length before it.
+        identifier = plain(container).encode()
+        request = bytes([0x0A, len(identifier)]) + identifier
+        frame = struct.pack("!BI", 0, len(request)) + request
+        self._engine.execute(node, *_REMOVE_CONTAINER, stdin=frame)
 
     def is_frozen(self, node: str, container: str) -> bool:
         """Whether the container's first process and its descendants are stopped. Exec probes start other processes."""

@@ -14,13 +14,17 @@ from pytest_k8sha.core.kubernetes.selectors import selects
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.experiments.faults.blocks.members import WorkloadMembers
 
 __tracebackhide__ = True  # pytest shows the test's line, not this module's frames
 
 
-def require_survivor(workload: str, pods: Sequence[Object], hit: Sequence[Object]) -> None:
-    """Raises `AssertionError` if the fault has hit all of a workload's ready ``pods``."""
-    if len(hit) == len(pods):
+def require_survivor(
+    workload: WorkloadMembers, pods: Sequence[Object], hit: Sequence[Object]
+) -> None:
+    """Raises `AssertionError` if the fault has hit all ready ``pods`` of a workload on a copy."""
+    is_copy = workload.cluster.state.provider == "twin"
+    if is_copy and workload.workload["kind"] != "Pod" and len(hit) >= len(pods):
         raise AssertionError(
             f"{workload} had no ready pod during the fault, which hit all {len(pods)} of them; "
             "remedy: run replicas on several nodes and zones, or wait for the workload inside the block "

@@ -1,4 +1,4 @@
-"""Faults that target a workload's pods. Each is measured, and undone at the end of its block."""
+"""Faults on the nodes of a workload. Each is measured, and undone at the end of its block."""
 
 from __future__ import annotations
 
@@ -6,10 +6,9 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.faults import InjectedFault
-from pytest_k8sha.clusters.verbs.pods import pods_of
 from pytest_k8sha.clusters.verbs.timeouts import READY_TIMEOUT
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import (
@@ -22,7 +21,6 @@ from pytest_k8sha.core.kubernetes.pod_status import (
     container_statuses,
     is_serving,
     is_terminated,
-    restart_count,
 )
 from pytest_k8sha.core.kubernetes.quantity import parse
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
@@ -30,12 +28,13 @@ from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.wait import eventually, parallel_map
 from pytest_k8sha.experiments import tenant_pods
 from pytest_k8sha.experiments.connections.probing import probe_pods
-from pytest_k8sha.experiments.faults.blocks import empty_block, pod_storage
+from pytest_k8sha.experiments.faults import volumes
+from pytest_k8sha.experiments.faults.blocks import empty_block
 from pytest_k8sha.experiments.faults.blocks.lost_cluster import frozen
-from pytest_k8sha.experiments.faults.blocks.lost_pod import LostPodEngine
-from pytest_k8sha.experiments.faults.engines.pods import PodsEngine
-from pytest_k8sha.experiments.faults.experiment import Experiment
-from pytest_k8sha.experiments.faults.faults import node_fault, pod_fault_spec
+from pytest_k8sha.experiments.faults.blocks.members import WorkloadMembers
+from pytest_k8sha.experiments.faults.blocks.pods import await_workload
+from pytest_k8sha.experiments.faults.experiment import running_on
+from pytest_k8sha.experiments.faults.faults import node_fault
 from pytest_k8sha.experiments.faults.lock import ClusterLock
 from pytest_k8sha.experiments.probes.cpu_usage import Meter, meter
 from pytest_k8sha.experiments.probes.fault_events import FaultEvent, announced
@@ -65,62 +64,11 @@ class WorkloadFaults:
     is_block_empty: bool = False
     """Whether the test does nothing during the fault."""
 
-    def kill(self, workload: Object, container: str) -> str:
-        """Kills a container of one ready pod, or the pod if the cluster allows only that. Returns the pod's name."""
-        with self._killed(workload, container) as name:
-            return name
-
     def flood(self, workload: Object, resources: Object, seconds: float) -> float:
         """Loads the CPUs of the workload's nodes for ``seconds``. Returns the fewest cores that one load pod used."""
         with self._flooded(workload, resources, seconds) as cores:
             pass
         return min(cores)
-
-    @contextmanager
-    def _killed(self, workload: Object, container: str) -> Iterator[str]:
-        pod = self._victim(workload)
-        name = pod["metadata"]["name"]
-        action = (
-            "kill" if self.cluster.capabilities.missing(["faults:containers"]) else "container-kill"
-        )
-
-        experiment = self._pod_fault(
-            pod, "kill", action, PodsEngine(self.cluster), container=container
-        )
-        with self._running(experiment, workload, f"pod {name} is killed", lasts=False) as event:
-            yield name
-            event.before_undo()
-
-    @contextmanager
-    def pod_lost(self, workload: Object) -> Iterator[str]:
-        """Keeps one ready pod down during the block, and yields its name."""
-        if self.cluster.capabilities.missing(["nodes:real"]):
-            pods = self._pods(workload)
-            with self._killed(workload, "") as name:  # a simulated pod has no container to stop
-                yield name
-            self._judge_empty_block(workload, pods, pods[:1])
-            return
-
-        pod = self._victim(workload)
-        name = pod["metadata"]["name"]
-        engine = LostPodEngine(self.cluster, pod)
-        timeout = READY_TIMEOUT + pod["spec"].get("terminationGracePeriodSeconds", 0)
-
-        experiment = self._pod_fault(pod, "lose-pod", "kill", engine, prove_within=timeout)
-        with (
-            self._running(experiment, workload, f"pod {name} is lost") as event,
-            _held(event, None),
-        ):
-            yield name
-
-    def _pod_fault(
-        self, pod: Object, name: str, action: str, engine: PodsEngine, **options: Any
-    ) -> Experiment:
-        namespaces = [pod["metadata"]["namespace"]]
-        names = [pod["metadata"]["name"]]
-        accept = ["outage", "budget"]
-        spec = pod_fault_spec(name, action, namespaces, names, accept=accept, **options)
-        return Experiment(self.cluster, spec, engine)
 
     @contextmanager
     def node_drained(
@@ -138,9 +86,7 @@ class WorkloadFaults:
             hit = empty_block.evicted_at_once(self.cluster, hit)
 
         experiment = node_fault(self.cluster, "drain", "drain", [node], prove_within=timeout)
-        with self._running(experiment, workload, f"node {node} is drained") as event:
-            event.is_graceful = True
-            event.fault.end = clock.now()  # the evictions follow the cordon
+        with experiment.announced(f"node {node} is drained", is_block=seconds is None):
             await_termination(self.cluster, workload["metadata"]["namespace"])
             current = self.cluster.resource("v1", "Pod").list(workload["metadata"]["namespace"])
             if before <= {pod["metadata"]["uid"] for pod in current if not is_being_deleted(pod)}:
@@ -155,9 +101,9 @@ class WorkloadFaults:
                 with suppress(WaitFailed):  # no other node takes the replacements
                     self.cluster.wait(workload, timeout=timeout)
 
-            with _held(event, seconds):
-                yield node
+            yield node
 
+        await_workload(WorkloadMembers(self.cluster, workload))
         self._judge_empty_block(workload, pods, hit)
 
     @contextmanager
@@ -185,21 +131,23 @@ class WorkloadFaults:
         hit = [pod for pod in pods if pod["spec"]["nodeName"] in nodes]
         has_real_nodes = not self.cluster.capabilities.missing(["nodes:real"])
         if has_real_nodes:
-            for pod in hit:
-                pod_storage.require_replaceable(pod)
+            for pod in filter(volumes.has_ephemeral_volume, hit):
+                volumes.require_replaceable(pod)
 
         experiment = node_fault(
             self.cluster, f"lose-{domain}", "stop", nodes, prove_within=READY_TIMEOUT
         )
-        with self._running(experiment, workload, f"{domain} {lost} is lost") as event:
-            with _held(event, seconds):
-                yield lost
+        with experiment.announced(f"{domain} {lost} is lost", is_block=seconds is None) as event:
+            yield lost
+            experiment.hold(seconds or 0.0)
+            event.before_undo()
 
             # This comes after the measurements, since a deletion can speed up the recovery.
             if has_real_nodes:
                 self._lose_ephemeral_volumes(nodes, hit)
 
-        if has_real_nodes:
+        await_workload(WorkloadMembers(self.cluster, workload))
+        if has_real_nodes and not running_on(self.cluster):
             for pod in hit:
                 self._await_restart(pod)
         self._judge_empty_block(workload, pods, hit)
@@ -215,15 +163,14 @@ class WorkloadFaults:
             ]
 
         for pod in pods:
-            if pod_storage.has_ephemeral_volume(pod) and pod_storage.is_replaceable(pod):
-                pod_storage.discard(self.cluster, pod)
+            if volumes.has_ephemeral_volume(pod) and volumes.is_replaceable(pod):
+                volumes.discard(self.cluster, pod)
 
     def _judge_empty_block(
         self, workload: Object, pods: Sequence[Object], hit: Sequence[Object]
     ) -> None:
-        is_copy = self.cluster.state.provider == "twin"
-        if self.is_block_empty and is_copy and workload["kind"] != "Pod":
-            empty_block.require_survivor(_name(workload), pods, hit)
+        if self.is_block_empty:
+            empty_block.require_survivor(WorkloadMembers(self.cluster, workload), pods, hit)
 
     def _await_restart(self, pod: Object) -> None:
         """Waits until a pod has restarted or is gone. After its node returns, a pod may be reported as ready before its
@@ -306,42 +253,18 @@ class WorkloadFaults:
         return pod
 
     def _pods(self, workload: Object) -> list[Object]:
-        return eventually(
-            lambda: list(
-                filter(is_serving, pods_of(self.cluster.client, self.cluster.get(workload)))
-            ),
-            what=f"{_name(workload)} has a ready pod for the fault to hit",
-        )
-
-    def _victim(self, workload: Object) -> Object:
-        """Returns the ready pod with the fewest restarts. The kubelet delays each further restart of a container."""
-        return min(self._pods(workload), key=restart_count)
+        return WorkloadMembers(self.cluster, workload).ready()
 
     def _nodes(self) -> list[Object]:
         return [node["metadata"] for node in self.cluster.resource("v1", "Node").list()]
 
     def _spared(self) -> set[str]:
         """Returns the nodes that the measurement depends on."""
-        entrances = {route.node for route in self.routes if route.cluster is self.cluster}
+        entrances = {route.node for route in self.routes if route.cluster.name == self.cluster.name}
         nodes = {
             node["metadata"]["name"]: node for node in self.cluster.resource("v1", "Node").list()
         }
         return {name for name, node in nodes.items() if is_control_plane(node) or name in entrances}
-
-    @contextmanager
-    def _running(
-        self, experiment: Experiment, workload: Object, name: str, *, lasts: bool = True
-    ) -> Iterator[FaultEvent]:
-        """Announces an experiment, runs it during the block, and then waits until the workload is ready."""
-        with announced(self.cluster.name, name, lasts=lasts) as event, experiment.running():
-            event.injected(*experiment.report.injected)
-            try:
-                yield event
-            finally:
-                event.fault.undone = clock.now()
-
-        if workload["kind"] != "Pod":
-            self.cluster.wait(workload)
 
 
 @contextmanager

@@ -1,4 +1,4 @@
-"""Pod faults: delete or evict a pod, or kill or freeze one of its containers.
+"""Pod faults: delete or evict a pod, or kill, signal or freeze one of its containers.
 
 The pod's controller or the kubelet restores what was removed. Only a frozen container must be thawed explicitly.
 """
@@ -6,23 +6,23 @@ The pod's controller or the kubelet restores what was removed. Only a frozen con
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import partial
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.errors import ApiError, Inconclusive, UsageError
+from pytest_k8sha.core.errors import ApiError, UsageError
 from pytest_k8sha.core.kubernetes.disruption_budgets import eviction_request
 from pytest_k8sha.core.kubernetes.objects import Object, is_being_deleted, labels_of
-from pytest_k8sha.core.kubernetes.pod_status import container_statuses, is_serving
+from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.kubernetes.selectors import selects
-from pytest_k8sha.core.registry import ExtensionPoint
 from pytest_k8sha.core.wait import parallel_map
-from pytest_k8sha.experiments.faults import preflight
+from pytest_k8sha.experiments.faults import leaders, preflight, volumes
 from pytest_k8sha.experiments.faults.engine import (
     Candidates,
-    ContainerKiller,
     Observation,
     Plan,
     Target,
 )
+from pytest_k8sha.experiments.faults.engines.containers import Container, status_of
 from pytest_k8sha.models.workloads.model import Workload
 
 if TYPE_CHECKING:
@@ -40,29 +40,11 @@ MAX_PARALLEL = 8
 so a serial injection would distort the measurement."""
 
 
-CONTAINER_KILLERS: ExtensionPoint[ContainerKiller] = ExtensionPoint(
-    "ManifestEngine.container_killer", ContainerKiller
-)
-
-
-def container_killer_of(cluster: ConnectedCluster) -> ContainerKiller | None:
-    """Returns the installed system that kills containers, or None if the provider does. Raises `NotEvaluated` if
-    nothing can."""
-    missing = cluster.capabilities.missing(["faults:containers"])
-    if not missing:
-        return None
-
-    for killer in CONTAINER_KILLERS:
-        if killer.is_installed(cluster):
-            return killer
-
-    systems = " or ".join(killer.name for killer in CONTAINER_KILLERS) or "a chaos engine"
-    error_type = cluster.capabilities.error_type(["faults:containers"])
-    raise error_type(f"killing a container {missing[0]}", remedy=f"install {systems}, or use kind")
+_ON_CONTAINERS = frozenset({"container-kill", "signal", "freeze"})
 
 
 class PodsEngine:
-    """Deletes, kills and evicts pods, and kills and freezes their containers (see `experiments.faults.engine`).
+    """Deletes and evicts pods, and kills, signals and freezes their containers (see `experiments.faults.engine`).
 
     ``containers`` maps a pod's namespace and name to the target container, for specs that name none. The default is the
     first container.
@@ -79,13 +61,20 @@ class PodsEngine:
         """The matching pods before the fault, by UID."""
         self._namespace_pods: list[Object] = []
         """All pods of the selected namespaces when the targets were resolved."""
+        self._hit: dict[Target, Container] = {}
+        self._lost_volumes: volumes.LostVolumes | None = None
 
     def resolve(self, order: ExperimentSpec) -> Candidates:
-        selection = _selection_of(order)
+        selection = selection_of(order)
         pods = self._namespace_pods = self._list(selection)
         matching = preflight.fitting_pods(pods, selection)
         if selection.container:
-            matching = [p for p in matching if _container_status(p, selection.container)]
+            matching = [p for p in matching if status_of(p, selection.container)]
+        if selection.which != "any":
+            from pytest_k8sha.experiments.databases.operators import discover
+
+            databases = discover(self._cluster, selection.namespaces)
+            matching = leaders.with_role(selection.which, matching, databases)
 
         # The blast radius is a share of all running pods of the controllers that own a matching pod.
         owners = {preflight.owner_of(p) for p in matching} - {""}
@@ -97,15 +86,23 @@ class PodsEngine:
         return Candidates(targets, population, "pods of their workloads", instead)
 
     def risks(self, order: ExperimentSpec, chosen: tuple[Target, ...]) -> Mapping[str, list[str]]:
-        selection = _selection_of(order)
+        selection = selection_of(order)
         listed = self._cluster.resource("policy/v1", "PodDisruptionBudget")
         budgets = [
             budget for namespace in selection.namespaces for budget in listed.list(namespace)
         ]
         risks = preflight.pod_risks(self._namespace_pods, budgets, [t.uid for t in chosen])
-        risks["empty"] = preflight.unmatched_names(selection, self._pods.values())
+        named = preflight.fitting_pods(self._namespace_pods, selection)
+        risks["empty"] = preflight.unmatched_names(
+            selection, self._pods.values() if selection.which == "any" else named
+        )
         if order.spec.action == "evict":
             risks["budget"] = []  # the eviction API enforces budgets
+
+        if order.spec.lose_data:
+            pods = [self._pods[target.uid] for target in chosen]
+            self._lost_volumes = volumes.LostVolumes(self._cluster, pods, self._namespace_pods)
+            risks["data"] = volumes.data_risks(self._cluster, pods)
         return risks
 
     def steady(self, order: ExperimentSpec) -> Observation:
@@ -114,7 +111,7 @@ class PodsEngine:
 
         Pods are counted directly, because a workload's status can be stale.
         """
-        selection = _selection_of(order)
+        selection = selection_of(order)
         target_labels = [labels_of(pod) for pod in self._pods.values()]
         current = self._list(selection)
         serving = [p for p in current if is_serving(p)]
@@ -153,73 +150,75 @@ class PodsEngine:
 
     def inject(self, plan: Plan) -> None:
         action = plan.order.spec.action
-        selection = _selection_of(plan.order)
-        if action in {"container-kill", "freeze"}:
-            killer = container_killer_of(self._cluster) if action == "container-kill" else None
+        if action not in {*_ON_CONTAINERS, "delete", "kill", "evict"}:
+            raise UsageError("this engine has no such action", value=action)
 
-            def inject(target: Target) -> None:
-                if killer:
-                    pod = self._pods[target.uid]
-                    name = self._container_name(target, selection)
-                    killer.kill(self._cluster, pod, name or pod["spec"]["containers"][0]["name"])
-                elif action == "freeze":
-                    self._cluster.faults.freeze_container(*self._container(target, selection))
-                else:
-                    self._cluster.faults.kill_container(*self._container(target, selection))
+        if self._lost_volumes:
+            self._lost_volumes.delete_claims()
 
-            parallel_map(inject, plan.targets, workers=MAX_PARALLEL)
+        if action in _ON_CONTAINERS:
+            self._hit = {target: self._container(target, plan.order) for target in plan.targets}
+            inject = partial(self._inject_into_container, plan.order)
+            parallel_map(inject, list(self._hit.values()), workers=MAX_PARALLEL)
             return
 
         for target in plan.targets:
-            if action in {"delete", "kill"}:
+            if action == "evict":
+                evict(self._cluster.client, target.name, target.namespace, uid=target.uid)
+            else:
                 grace = 0 if action == "kill" else None
                 self._cluster.resource("v1", "Pod").delete(
                     target.name, target.namespace, uid=target.uid, grace=grace
                 )
-            elif action == "evict":
-                evict(self._cluster.client, target.name, target.namespace, uid=target.uid)
-            else:
-                raise UsageError("this engine has no such action", value=action)
+
+    def _inject_into_container(self, order: ExperimentSpec, container: Container) -> None:
+        process = selection_of(order).process
+        if order.spec.action == "freeze":
+            container.freeze(process)
+        elif order.spec.action == "signal":
+            container.signal(order.spec.signal, process)
+        else:
+            container.kill()
+
+        if self._lost_volumes:
+            volumes.discard(self._cluster, container.pod)
 
     def observe(self, plan: Plan) -> Observation:
-        action = plan.order.spec.action
-        selection = _selection_of(plan.order)
-        current = {p["metadata"]["uid"]: p for p in self._list(selection)}
-        for target in plan.targets:
-            pod = current.get(target.uid)
-            if action in {"delete", "kill", "evict"}:
-                if pod is not None and not is_being_deleted(pod):
-                    return Observation(holds=False, seen=f"{target} still exists")
-            elif pod is None:
-                return Observation(holds=None, seen=f"{target} was deleted unexpectedly")
-            elif action == "container-kill":
-                name = self._container_name(target, selection)
-                before = _container_status(self._pods[target.uid], name)
-                after = _container_status(pod, name)
-                if after is None or before is None:
-                    return Observation(holds=None, seen=f"{target} reports no container status")
+        current = self._current(plan)
+        observations = parallel_map(
+            lambda target: self._observe(plan.order, target, current.get(target.uid)),
+            plan.targets,
+            workers=MAX_PARALLEL,
+        )
+        effect = Observation.all_of(observations)
+        if not effect.holds:
+            return effect
 
-                is_same_container = after.get("containerID") == before.get("containerID")
-                if is_same_container and "running" in (after.get("state") or {}):
-                    return Observation(
-                        holds=False, seen=f"the container of {target} was not restarted"
-                    )
-            elif not self._cluster.faults.is_frozen(*self._container(target, selection)):
-                return Observation(holds=False, seen=f"processes of {target} are still running")
+        effect = Observation(
+            holds=True, seen=f"{plan.order.spec.action} took effect on {plan.names}"
+        )
+        if self._lost_volumes:
+            return Observation.all_of([effect, self._lost_volumes.observe()])
+        return effect
 
-        return Observation(holds=True, seen=f"{action} took effect on {plan.names}")
+    def _observe(self, order: ExperimentSpec, target: Target, pod: Object | None) -> Observation:
+        if order.spec.action not in _ON_CONTAINERS or order.spec.lose_data:
+            is_deleted = pod is None or is_being_deleted(pod)
+            state = "was deleted" if is_deleted else "still exists"
+            return Observation(is_deleted, f"{target} {state}")
 
-    def lasts(self, plan: Plan) -> bool:  # noqa: ARG002 - part of the Protocol
-        return False  # the kubelet may legitimately kill a frozen container
+        if order.spec.action == "freeze":
+            return self._hit[target].observe_freeze(pod)
+        if pod is None:
+            return Observation(holds=None, seen=f"{target} was deleted unexpectedly")
+        return self._hit[target].observe_end(pod)
+
+    def lasts(self, plan: Plan) -> bool:
+        return plan.order.spec.action == "freeze"
 
     def recover(self, plan: Plan) -> None:
-        if plan.order.spec.action == "freeze":
-            selection = _selection_of(plan.order)
-            plan.undo_each(
-                lambda target: self._cluster.faults.thaw_container(
-                    *self._container(target, selection)
-                )
-            )
+        if plan.order.spec.action == "freeze" and self._hit:
+            plan.undo_each(lambda target: self._hit[target].thaw())
 
     def _why_no_target(self, selection: Pods) -> str:
         namespaces = [
@@ -233,17 +232,14 @@ class PodsEngine:
         ]
         return preflight.explain_no_match(selection, namespaces, workloads, self._namespace_pods)
 
-    def _container_name(self, target: Target, selection: Pods) -> str:
-        """Returns the name of the target container. Empty means the first container."""
-        return selection.container or self._containers.get((target.namespace, target.name), "")
+    def _container(self, target: Target, order: ExperimentSpec) -> Container:
+        default = self._containers.get((target.namespace, target.name), "")
+        name = selection_of(order).container or default
+        return Container(self._cluster, self._pods[target.uid], name)
 
-    def _container(self, target: Target, selection: Pods) -> tuple[str, str]:
-        """Returns the node and the ID of a target's container. Raises `Inconclusive` if the pod's status has no ID."""
-        pod = self._pods[target.uid]
-        status = _container_status(pod, self._container_name(target, selection)) or {}
-        if not status.get("containerID"):
-            raise Inconclusive(f"{target} reports no running container")
-        return str(pod["spec"]["nodeName"]), str(status["containerID"])
+    def _current(self, plan: Plan) -> dict[str, Object]:
+        """Returns the pods of the selected namespaces as they are now, by UID."""
+        return {pod["metadata"]["uid"]: pod for pod in self._list(selection_of(plan.order))}
 
     def _list(self, selection: Pods) -> list[Object]:
         namespaces = dict.fromkeys(selection.namespaces)
@@ -260,13 +256,7 @@ def evict(client: Client, name: str, namespace: str, *, uid: str = "") -> None:
         client.request("POST", path, body=body)
 
 
-def _container_status(pod: Object, container: str) -> Object | None:
-    """Returns the status of a container, by default the first."""
-    first = ((pod.get("spec") or {}).get("containers") or [{}])[0].get("name")
-    return next((s for s in container_statuses(pod) if s.get("name") == (container or first)), None)
-
-
-def _selection_of(experiment: ExperimentSpec) -> Pods:
+def selection_of(experiment: ExperimentSpec) -> Pods:
     if experiment.spec.pods is None:
         raise UsageError(
             f"{experiment.name}: this engine needs the block `pods`", value=experiment.spec.block

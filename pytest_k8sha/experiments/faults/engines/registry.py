@@ -12,6 +12,7 @@ from pytest_k8sha.experiments.faults.engines.control_plane import MembersEngine
 from pytest_k8sha.experiments.faults.engines.nodes import NodesEngine
 from pytest_k8sha.experiments.faults.engines.partition import PartitionEngine
 from pytest_k8sha.experiments.faults.engines.pods import PodsEngine
+from pytest_k8sha.experiments.faults.engines.stopped_pods import StoppedPodsEngine
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
@@ -41,6 +42,8 @@ def engine_for(
     # A partition selects its targets with the block `pods`, but has an engine of its own.
     if spec.other_side is not None:
         return PartitionEngine(cluster)
+    if spec.pods is not None and spec.action == "stop":
+        return StoppedPodsEngine(cluster)
     if spec.calls is not None:
         from pytest_k8sha.experiments.calls.engine import CallsEngine
 
