@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext, suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -47,6 +47,8 @@ class ServiceRoute:
     cluster: ConnectedCluster
     service: Object
     port: int | str
+    keeps_affinity: bool = False
+    """Whether session affinity may pin the sender to one pod. Otherwise it stands for many users, and reaches all."""
     node: str = ""
     """The node at which requests enter; empty behind a load balancer."""
     problem: str = ""
@@ -115,12 +117,7 @@ class ServiceRoute:
         node = self._entry_node()
         self.node = node["metadata"]["name"]
         with ExitStack() as stack:
-            # One sender stands for many users, so it must reach every pod.
-            to_all = (
-                leads_to_all(self.service)
-                and self.service["spec"].get("sessionAffinity") != "ClientIP"
-            )
-            node_port = (to_all and self.entry.get("nodePort")) or stack.enter_context(self._copy())
+            node_port = stack.enter_context(self.node_port())
             address = self.cluster.provider.dial(
                 self.cluster.state, str(entrance([node])), node_port
             )
@@ -128,6 +125,17 @@ class ServiceRoute:
                 connect = tunnel_connector(self.cluster, self.node, node_port)
                 address = HOST, stack.enter_context(PortForward(connect, timeout=0.0)).port
             yield address
+
+    @property
+    def drops_affinity(self) -> bool:
+        """Whether the Service would pin the sender to one pod, which the route must prevent."""
+        return self.service["spec"].get("sessionAffinity") == "ClientIP" and not self.keeps_affinity
+
+    def node_port(self) -> AbstractContextManager[int]:
+        """Yields the Service's own node port if it has one that leads to all its pods, and else that of a copy."""
+        if self.entry.get("nodePort") and leads_to_all(self.service) and not self.drops_affinity:
+            return nullcontext(self.entry["nodePort"])
+        return self._copy()
 
     def _entry_node(self) -> Object:
         """Returns the node whose node ports are used."""
@@ -183,7 +191,8 @@ class ServiceRoute:
             "selector": spec.get("selector") or NO_POD,
             "publishNotReadyAddresses": bool(spec.get("publishNotReadyAddresses")),
         }
-        return node_port_service(routing, (entries or [self.entry])[0])
+        original = self.service["spec"] if self.keeps_affinity else {}
+        return node_port_service(original | routing, (entries or [self.entry])[0])
 
     def _follow(self, copy: str, stop: threading.Event) -> None:
         """Copies each change of the Service's selector or target port to ``copy``, until ``stop`` is set."""
