@@ -6,16 +6,15 @@ reach the Service.
 
 from __future__ import annotations
 
-from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.checks.availability import control_sets
 from pytest_k8sha.checks.availability.disruptions.draining import NAME_NAMESPACES
+from pytest_k8sha.checks.availability.disruptions.services import judge_services, service_trial
 from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.wait import wait_at_most
-from pytest_k8sha.experiments.probes.traffic import Traffic
 from pytest_k8sha.models.routes import service_frontends
 from pytest_k8sha.models.workloads.model import Inventory, subject
 
@@ -24,7 +23,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.probes.availability import Probe
     from pytest_k8sha.experiments.probes.traffic_thresholds import Thresholds
-    from pytest_k8sha.models.routes.service_frontends import ServiceFrontend
 
 MIN_REQUESTS = 110
 """The minimum number of requests per Service. Ten requests could miss one failing replica out of two."""
@@ -90,37 +88,22 @@ def check_services(
     frontends = {}
     for workload in active:
         for frontend in service_frontends.of(current_inventory, workload):
-            frontends[str(frontend)] = without_affinity(frontend)
+            frontends[str(frontend)] = frontend
     for service in current_inventory.services:
         if subject(service) not in frontends:
             judge.skipped(service, NOT_PROBED)
 
-    with Traffic(cluster, [*frontends.values()], threshold) as traffic:
+    # With session affinity, every request from this machine would go to one pod.
+    with service_trial(cluster, [*frontends.values()], threshold, keeps_affinity=False) as run:
         wait_at_most(  # after a timeout, the samples show why there are too few
-            lambda: all(_has_enough_samples(probe) for _, probe in traffic.probes),
+            lambda: all(_has_enough_samples(probe) for _, probe in run.clients),
             goal="every Service has had enough requests for a verdict",
             timeout=threshold.within,
             interval=0.5,
             growth=1.0,
         )
 
-    traffic.judge(judge)
-
-
-def without_affinity(front: ServiceFrontend) -> ServiceFrontend:
-    """Returns a frontend that reaches all pods. A Service with sessionAffinity would route every request from this
-    machine to one pod, so it is replaced by a copy without affinity."""
-    spec = front.service["spec"]
-    if spec.get("sessionAffinity") != "ClientIP":
-        return front
-
-    spec_without_affinity = {
-        key: value for key, value in spec.items() if not key.startswith("sessionAffinity")
-    }
-    entry = {key: value for key, value in front.entry.items() if key != "nodePort"}
-    return replace(
-        front, service={**front.service, "spec": spec_without_affinity, "status": {}}, entry=entry
-    )
+    judge_services(judge, run, threshold)
 
 
 def _has_enough_samples(probe: Probe) -> bool:

@@ -4,18 +4,20 @@ from __future__ import annotations
 
 from itertools import count
 from types import SimpleNamespace
-from typing import TYPE_CHECKING, Any, Self
+from typing import TYPE_CHECKING, Any
+from unittest.mock import MagicMock
 
 import pytest
 
-from pytest_k8sha.checks.availability.disruptions import baseline
-from pytest_k8sha.core.errors import ImpactRefused, NotEvaluated
+from pytest_k8sha.checks.availability.disruptions import baseline, services
+from pytest_k8sha.checks.availability.disruptions.services import service_trial, target
+from pytest_k8sha.core.errors import ImpactRefused, Inconclusive, NotEvaluated
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.experiments.faults.trial import Trial
 from pytest_k8sha.experiments.probes import traffic_thresholds
 from pytest_k8sha.experiments.probes.availability import Probe, availability
 from pytest_k8sha.experiments.probes.sample import RequestOutcome, Sample
-from pytest_k8sha.experiments.probes.traffic import Traffic, target
 from pytest_k8sha.models.routes import service_frontends
 from tests.unit.workload_sample import inventory, service, workload
 
@@ -27,15 +29,16 @@ THRESHOLD = traffic_thresholds.DEFAULTS["calm"]
 CLUSTER: Any = SimpleNamespace()
 
 
-class Answered(Traffic):
-    """Traffic that was sent already: of each front's requests, one in ``fails`` was answered with an error."""
+class Answered(Trial):
+    """A trial whose requests were sent already: one in ``fails`` was answered with an error."""
 
     fails = 0
     requests = 200
 
-    def __enter__(self) -> Self:
-        self.probes = [(front, self._seen(front)) for front in self._frontends]
-        return self
+    def __init__(self, _: Any, frontends: Any, threshold: Any, **__: Any) -> None:
+        super().__init__()
+        self._threshold = threshold
+        self.clients = [(front, self._seen(front)) for front in frontends]
 
     def _seen(self, front: ServiceFrontend) -> Probe:
         probe = availability(target(front), objective=self._threshold.objective_text)
@@ -71,7 +74,7 @@ def test_nine_of_ten_requests_are_answered(
 ) -> None:
     """One broken replica in two or three is found; one request in twenty is borne."""
     monkeypatch.setattr(Answered, "fails", fails)
-    monkeypatch.setattr(baseline, "Traffic", Answered)
+    monkeypatch.setattr(baseline, "service_trial", Answered)
     judge = Judge()
     baseline.check_services(CLUSTER, shop(door()), {"calm": THRESHOLD}, judge)
     assert [(f.subject, f.verdict) for f in judge.findings] == [("Service shop/web", verdict)]
@@ -97,7 +100,7 @@ def test_a_blip_at_first_is_no_verdict(
             probe.samples = lambda: many[: 110 * next(looks)]  # type: ignore[method-assign]
             return probe
 
-    monkeypatch.setattr(baseline, "Traffic", Growing)
+    monkeypatch.setattr(baseline, "service_trial", Growing)
     judge = Judge()
     baseline.check_services(
         CLUSTER,
@@ -115,14 +118,14 @@ def test_a_higher_objective_takes_more_requests(
     """Without an error among few, a replica in fifty may just not have had its turn."""
     monkeypatch.setattr(Answered, "requests", requests)
     threshold = traffic_thresholds.TrialThreshold("availability >= 99%", 60.0, "a test")
-    with Answered(CLUSTER, service_frontends.fronts(shop(door())), threshold) as traffic:
-        assert [baseline._has_enough_samples(probe) for _, probe in traffic.probes] == [enough]
+    with Answered(CLUSTER, service_frontends.fronts(shop(door())), threshold) as run:
+        assert [baseline._has_enough_samples(probe) for _, probe in run.clients] == [enough]
 
 
 @pytest.mark.usefixtures("fake_clock")
 def test_too_few_answers_are_no_pass(monkeypatch: pytest.MonkeyPatch) -> None:
     """A demand that takes a thousand requests is waited for, and then open."""
-    monkeypatch.setattr(baseline, "Traffic", Answered)
+    monkeypatch.setattr(baseline, "service_trial", Answered)
     judge = Judge()
     baseline.check_services(
         CLUSTER,
@@ -137,7 +140,7 @@ def test_too_few_answers_are_no_pass(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_connections_alone_show_no_answer(monkeypatch: pytest.MonkeyPatch) -> None:
     """Where no probe or annotation says what can be asked by HTTP, more connections would not tell more, and none is
     waited for."""
-    monkeypatch.setattr(baseline, "Traffic", Answered)
+    monkeypatch.setattr(baseline, "service_trial", Answered)
     judge = Judge()
     baseline.check_services(CLUSTER, shop(door(), path=""), {"calm": THRESHOLD}, judge)
     assert judge.conclude()[0] is Verdict.INCONCLUSIVE
@@ -148,7 +151,7 @@ def test_services_without_an_address_or_a_workload_are_named(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """Without an address, a workload, or replicas that are wanted: none is a subject, and alone they pass nothing."""
-    monkeypatch.setattr(baseline, "Traffic", Answered)
+    monkeypatch.setattr(baseline, "service_trial", Answered)
     left = [
         service("headless", clusterIP="None"),
         door("nobody", "nobody"),
@@ -163,26 +166,43 @@ def test_services_without_an_address_or_a_workload_are_named(
         baseline.check_services(CLUSTER, inventory(workload()), {"calm": THRESHOLD}, judge)
 
 
-def test_all_pods_have_their_turn() -> None:
-    """A Service that keeps this machine at one pod is asked by a twin that does not; any other one as it is."""
-    [plain] = service_frontends.fronts(
-        shop(door(type="NodePort", ports=[{"port": 80, "nodePort": 30080}]))
-    )
-    assert baseline.without_affinity(plain) is plain
-    kept = door(
-        sessionAffinity="ClientIP",
-        sessionAffinityConfig={},
-        ports=[{"port": 80, "nodePort": 30080}],
-    )
-    kept["status"] = {"loadBalancer": {"ingress": [{"ip": "9.9.9.9"}]}}
-    [front] = service_frontends.fronts(shop(kept))
-    free = baseline.without_affinity(front)
-    assert str(free) == str(front)
-    assert not any(key.startswith("sessionAffinity") for key in free.service["spec"])
-    assert (free.service["status"], "nodePort" in free.entry) == ({}, False)
+@pytest.mark.parametrize(
+    ("affinity", "keeps_affinity", "has_node_port", "url", "copied_affinity"),
+    [
+        ("None", False, True, "http://balancer.test:80/", None),
+        ("ClientIP", True, True, "http://balancer.test:80/", None),
+        ("ClientIP", False, True, "http://node.test:31000/", "None"),
+        ("ClientIP", True, False, "http://node.test:31000/", "ClientIP"),
+    ],
+)
+def test_session_affinity_is_bypassed_only_on_request(
+    affinity, keeps_affinity, has_node_port, url, copied_affinity, monkeypatch
+):
+    """The baseline must reach all pods, and the check of sessions must be pinned to one."""
+    web = door(sessionAffinity=affinity, ports=[{"port": 80, "targetPort": 8080}])
+    if has_node_port:
+        web["spec"]["ports"][0]["nodePort"] = 30080
+        web["status"] = {"loadBalancer": {"ingress": [{"hostname": "balancer.test"}]}}
+
+    def refuse(_cluster, _nodes, requested):
+        raise Inconclusive(requested.url)
+
+    cluster = MagicMock()
+    create = cluster.resource().create
+    create.return_value = {"spec": {"ports": [{"nodePort": 31000}]}}
+    monkeypatch.setattr(services, "node_address", lambda *arguments: ("node.test", arguments[-1]))
+    monkeypatch.setattr(services, "with_route", refuse)
+    frontends = service_frontends.fronts(shop(web))
+
+    with service_trial(cluster, frontends, THRESHOLD, keeps_affinity=keeps_affinity) as run:
+        [(_, requested_url)] = run.unreached
+
+    copies = [call.args[0]["spec"].get("sessionAffinity", "None") for call in create.call_args_list]
+    assert requested_url == url
+    assert copies == ([copied_affinity] if copied_affinity else [])
 
 
-def test_below_the_ceiling_no_twin_is_made() -> None:
+def test_below_the_ceiling_no_service_is_created() -> None:
     """A Service that is reached from inside alone stays open, and its finding names the ceiling."""
 
     def refuse(*_: Any) -> None:
