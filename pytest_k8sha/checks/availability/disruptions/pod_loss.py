@@ -5,10 +5,17 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.checks.availability import control_sets
 from pytest_k8sha.checks.availability.disruptions.draining import require_workloads
+from pytest_k8sha.checks.availability.disruptions.services import (
+    ServiceTrial,
+    frontends_of,
+    judge_services,
+    judge_unserved,
+    service_trial,
+)
 from pytest_k8sha.checks.availability.workloads.scaling.shared_claims import ADD_REPLICAS
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.catalogue.declaration import Cause, check
@@ -25,7 +32,6 @@ from pytest_k8sha.experiments.probes.cluster_health.state_recorder import (
     StateRecorder,
 )
 from pytest_k8sha.experiments.probes.measured_duration import MeasuredDuration
-from pytest_k8sha.experiments.probes.traffic import Traffic
 from pytest_k8sha.models.routes import service_frontends
 
 if TYPE_CHECKING:
@@ -33,6 +39,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.faults.engine import Target
     from pytest_k8sha.experiments.faults.experiment import Experiment
+    from pytest_k8sha.experiments.faults.trial import Trial
     from pytest_k8sha.experiments.probes.availability import Probe
     from pytest_k8sha.experiments.probes.cluster_health.transition import ObservedTransition
     from pytest_k8sha.experiments.probes.traffic_thresholds import Thresholds, TrialThreshold
@@ -68,7 +75,7 @@ class PodTarget:
             # must be gone, and a killed container must have restarted.
             if survivor is not None:
                 has_restarted = survivor.restarts > self.pod.restarts
-                if action == "delete" or not has_restarted:
+                if action != "container-kill" or not has_restarted:
                     return False
 
         return len(ready_pods) >= self.workload.replicas
@@ -130,16 +137,27 @@ def confirmed_targets(
     return confirmed
 
 
-def await_replicas(
-    recorder: StateRecorder, targets: Sequence[PodTarget], action: str, timeout: float
-) -> None:
-    """Waits until every targeted workload has all its replicas ready again, or the timeout has passed."""
-    goal = "all replicas of every workload are ready again"
-    recorder.until(
-        lambda state: all(target.whole(state, action) for target in targets),
-        timeout=timeout,
-        what=goal,
-    )
+def lose_pods(
+    run: Trial[Any],
+    judge: Judge,
+    recorder: StateRecorder,
+    targets: Sequence[PodTarget],
+    removal: Experiment,
+) -> list[PodTarget]:
+    """Runs an `experiment` on the targets, and waits within its time limit until their workloads have all replicas
+    ready again. Returns the targets that it hit."""
+    spec = removal.spec.spec
+    for target in targets:
+        target.record_pod(recorder.last)
+
+    with run.inject(f"{spec.action} of a pod", removal, judge):
+        hit = confirmed_targets(judge, targets, removal.report.targets)
+        recorder.until(
+            lambda state: all(target.whole(state, spec.action) for target in hit),
+            timeout=spec.recover_within,
+            what="all replicas of every workload are ready again",
+        )
+    return hit
 
 
 @check(
@@ -162,7 +180,7 @@ def check_pod_deletion(
 
     - The requests go through the load balancer, or through a node port on a node that the fault
       does not affect. If the Service has neither, or its node port prefers nearby pods, the
-      experiment creates a temporary NodePort Service, `k8sha-twin-…`, for the same pods.
+      experiment creates a temporary NodePort Service, `k8sha-traffic-…`, for the same pods.
     - Pods, nodes and EndpointSlices are polled five times a second. Client errors count until the
       recovery is complete. The report has durations such as the time until a pod was replaced, and
       `--k8sha-compare` compares them with an earlier record.
@@ -225,34 +243,20 @@ def remove(
     if not targets:
         return
 
-    names = {str(t.workload) for t in targets}
-    frontends = [
-        frontend
-        for frontend in service_frontends.fronts(inventory)
-        if str(frontend.workload) in names
-    ]
-    with Traffic(cluster, frontends, threshold) as traffic, StateRecorder(cluster) as recorder:
-        _target_affine_pod(judge, traffic, recorder.last, targets)
-        for target in targets:
-            target.record_pod(recorder.last)
-
+    frontends = frontends_of(inventory, [target.workload for target in targets])
+    with service_trial(cluster, frontends, threshold) as run, StateRecorder(cluster) as recorder:
+        _target_affine_pod(judge, run, recorder.last, targets)
         removal = experiment(cluster, action, action, targets, threshold)
-        with traffic.during(action, removal.judged(judge)):
-            started_at, _ = removal.report.injected
-            targets = confirmed_targets(judge, targets, removal.report.targets)
-            traffic.touched = {str(target.workload) for target in targets}
-            await_replicas(recorder, targets, action, threshold.within)
+        targets = lose_pods(run, judge, recorder, targets, removal)
 
-        transitions = [
-            recorder.moment(partial(target.whole, action=action), since=started_at)
-            for target in targets
-        ]
-
-    for target, transition in zip(targets, transitions, strict=True):
+    started_at, _ = removal.report.injected
+    for target in targets:
+        transition = recorder.moment(partial(target.whole, action=action), since=started_at)
         _judge_recovery(judge, target, transition, threshold, recorder.last, action)
 
-    traffic.judge(judge)
-    traffic.judge_unasked(judge, [target.workload for target in targets])
+    affected = [target.workload for target in targets]
+    judge_services(judge, run, threshold, affected)
+    judge_unserved(judge, run, threshold, affected)
 
 
 def answering_pod(
@@ -269,10 +273,10 @@ def answering_pod(
 
 
 def _target_affine_pod(
-    judge: Judge, traffic: Traffic, state: ClusterState, targets: Sequence[PodTarget]
+    judge: Judge, run: ServiceTrial, state: ClusterState, targets: Sequence[PodTarget]
 ) -> None:
     """Targets the pod to which sessionAffinity pins this machine. Losing another pod would not affect its requests."""
-    for frontend, probe in traffic.probes:
+    for frontend, probe in run.clients:
         if (
             frontend.service["spec"].get("sessionAffinity") != "ClientIP"
             or frontend.workload.replicas < 2

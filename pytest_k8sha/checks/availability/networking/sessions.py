@@ -13,10 +13,10 @@ from pytest_k8sha.checks.availability import control_sets
 from pytest_k8sha.checks.availability.disruptions.pod_loss import (
     PodTarget,
     answering_pod,
-    await_replicas,
-    confirmed_targets,
     experiment,
+    lose_pods,
 )
+from pytest_k8sha.checks.availability.disruptions.services import judge_services, service_trial
 from pytest_k8sha.checks.availability.workloads.scaling.shared_claims import ADD_REPLICAS
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.catalogue.declaration import Cause, check
@@ -26,13 +26,14 @@ from pytest_k8sha.experiments.probes.cluster_health.state_recorder import (
     ClusterState,
     StateRecorder,
 )
-from pytest_k8sha.experiments.probes.traffic import Traffic
+from pytest_k8sha.experiments.probes.outage import span
 from pytest_k8sha.models.routes import service_frontends
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.probes.availability import Probe
+    from pytest_k8sha.experiments.probes.interval import Interval
     from pytest_k8sha.experiments.probes.traffic_thresholds import Thresholds
     from pytest_k8sha.models.routes.service_frontends import ServiceFrontend
     from pytest_k8sha.models.workloads.model import Inventory
@@ -94,30 +95,19 @@ def check_session_affinity(
         declarations = f"sessionAffinity: ClientIP, or the annotation {service_frontends.STICKY}"
         raise NotEvaluated(f"no Service declares session affinity: {declarations}")
 
-    traffic = Traffic(cluster, [*frontends.values()], threshold)
-    recorder = StateRecorder(cluster)
+    with (
+        service_trial(cluster, [*frontends.values()], threshold) as run,
+        StateRecorder(cluster) as recorder,
+    ):
 
-    def delete(
-        targets: list[PodTarget], action: str
-    ) -> tuple[tuple[float, float], list[PodTarget]]:
-        """Waits until all replicas are ready again. Returns the injection times and the targets that were hit."""
-        if not targets:
-            return (0.0, 0.0), []
+        def lose(targets: list[PodTarget], action: str) -> list[PodTarget]:
+            if not targets:
+                return []
+            removal = experiment(cluster, f"sessions-{action}", action, targets, threshold)
+            return lose_pods(run, judge, recorder, targets, removal)
 
-        for target in targets:
-            target.record_pod(recorder.last)
-
-        removal = experiment(cluster, f"sessions-{action}", action, targets, threshold)
-        with traffic.during(f"{action} of a pod", removal.judged(judge)):
-            targets = confirmed_targets(judge, targets, removal.report.targets)
-            await_replicas(recorder, targets, "delete", threshold.within)
-
-        return removal.report.injected, targets
-
-    with traffic, recorder:
         candidates = [
-            _find_session(judge, recorder.last, frontend, probe)
-            for frontend, probe in traffic.probes
+            _find_session(judge, recorder.last, frontend, probe) for frontend, probe in run.clients
         ]
         sessions = [
             session for session in candidates if session and _await_responses(judge, session)
@@ -128,7 +118,7 @@ def check_session_affinity(
             if session.others
         ]
         # First replace another pod: the client must stay where it is.
-        delete(other_pods, action="delete")
+        lose(other_pods, "delete")
         sessions = [
             s
             for s in sessions
@@ -136,13 +126,13 @@ def check_session_affinity(
         ]
         # Then kill the client's own pod: the client must move once.
         affine_pods = [PodTarget(session.front.workload, session.home) for session in sessions]
-        lost, confirmed = delete(affine_pods, action="kill")
+        confirmed = lose(affine_pods, "kill")
 
     for session, affine_pod in zip(sessions, affine_pods, strict=True):
         if affine_pod in confirmed:
-            _judge_session(judge, recorder, session, lost)
+            _judge_session(judge, recorder, session, span(run.faults[-1]))
 
-    traffic.judge(judge)
+    judge_services(judge, run, threshold)
 
 
 def _find_session(
@@ -210,17 +200,14 @@ def _ready_until(recorder: StateRecorder, session: ClientSession, lost: float) -
 
 
 def _judge_session(
-    judge: Judge, recorder: StateRecorder, session: ClientSession, lost: tuple[float, float]
+    judge: Judge, recorder: StateRecorder, session: ClientSession, lost: Interval
 ) -> None:
-    """Checks that the client stayed on its pod, and moved to one other pod when that was lost.
-
-    ``lost`` has the times at which the injection of that loss began and ended.
-    """
-    loss_began, loss_ended = lost
+    """Checks that the client stayed on its pod, and moved to one other pod when that was lost. ``lost`` bounds the
+    time of that loss."""
     answered = [sample for sample in session.probe.samples() if sample.ok]
     answered.sort(key=lambda sample: sample.sent)
 
-    ready_until = _ready_until(recorder, session, loss_began)
+    ready_until = _ready_until(recorder, session, lost.lo)
     before = [sample.instance for sample in answered if sample.done <= ready_until]
     strays = [instance for instance in before if instance != session.said]
     if strays:
@@ -234,7 +221,7 @@ def _judge_session(
         )
         return
 
-    while_unready = [sample for sample in answered if ready_until < sample.done <= loss_began]
+    while_unready = [sample for sample in answered if ready_until < sample.done <= lost.lo]
     if any(sample.instance != session.said for sample in while_unready):
         reason = f"its client moved to another pod when {session.home} became unready, which no fault had caused"
         judge.inconclusive(session.front, reason)
@@ -245,7 +232,7 @@ def _judge_session(
         judge.inconclusive(session.front, reason)
         return
 
-    after = [sample.instance for sample in answered if sample.sent >= loss_ended]
+    after = [sample.instance for sample in answered if sample.sent >= lost.hi]
     after_move = dropwhile(lambda instance: instance == session.said, after)
     successors = list(dict.fromkeys(after_move))
     path = ", then to ".join(successors) or "the pod that took its name"

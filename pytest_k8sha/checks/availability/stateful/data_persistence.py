@@ -11,10 +11,9 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.checks.availability import control_sets
 from pytest_k8sha.checks.availability.disruptions.pod_loss import (
     PodTarget,
-    await_replicas,
     choose_targets,
-    confirmed_targets,
     experiment,
+    lose_pods,
     report_untouched,
 )
 from pytest_k8sha.clusters.cleanup import undo
@@ -25,6 +24,7 @@ from pytest_k8sha.core.kubernetes.containers import volume_at, volume_mounts
 from pytest_k8sha.core.kubernetes.selectors import required_labels
 from pytest_k8sha.core.kubernetes.storage import claim_template_names
 from pytest_k8sha.core.model import nonce
+from pytest_k8sha.experiments.faults.trial import trial
 from pytest_k8sha.experiments.probes.cluster_health.state_recorder import StateRecorder
 from pytest_k8sha.experiments.writes.marker_files import READ, WRITE, DataFolder, remove_marker
 
@@ -132,10 +132,10 @@ def _replace_pods(
 ) -> None:
     """Writes a marker into each folder, deletes its pod, and looks for the marker in the replacement."""
     marker = nonce("k8sha-mark")
-    with ExitStack() as stack, StateRecorder(cluster) as recorder:
+    with trial() as run, StateRecorder(cluster) as recorder:
         marked = []
         for target, location in candidates:
-            if _write_marker(cluster, judge, stack, target, location, marker):
+            if _write_marker(cluster, judge, run, target, location, marker):
                 marked.append((target, location))
         if not marked:
             return
@@ -143,13 +143,8 @@ def _replace_pods(
         # A pod with several data directories is deleted once.
         deleted = list(dict.fromkeys(target for target, _ in marked))
         before = recorder.last
-        for target in deleted:
-            target.record_pod(before)
-
         removal = experiment(cluster, "data", "delete", deleted, threshold)
-        with removal.judged(judge):
-            deleted = confirmed_targets(judge, deleted, removal.report.targets)
-            await_replicas(recorder, deleted, "delete", threshold.within)
+        deleted = lose_pods(run, judge, recorder, deleted, removal)
 
         for target, location in marked:
             if target not in deleted:
