@@ -9,7 +9,7 @@ would conflict with the next server-side apply.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.checks.availability import control_sets
@@ -17,6 +17,12 @@ from pytest_k8sha.checks.availability.disruptions.draining import require_worklo
 from pytest_k8sha.checks.availability.disruptions.rollouts import (
     Rollout,
     RolloutManager,
+)
+from pytest_k8sha.checks.availability.disruptions.services import (
+    NO_FRONT,
+    frontends_of,
+    judge_services,
+    service_trial,
 )
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.catalogue.declaration import Cause, check
@@ -27,14 +33,11 @@ from pytest_k8sha.experiments.probes.cluster_health.state_recorder import (
     ClusterState,
     StateRecorder,
 )
-from pytest_k8sha.experiments.probes.traffic import NO_FRONT, Traffic
-from pytest_k8sha.models.routes import service_frontends
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.probes.traffic_thresholds import Thresholds, TrialThreshold
-    from pytest_k8sha.models.routes.service_frontends import ServiceFrontend
     from pytest_k8sha.models.workloads.model import Inventory, Workload
 
 MIN_STALL_SECONDS = 10.0
@@ -63,26 +66,16 @@ def check_rollout(
     a workload that is paused, or has `OnDelete` or a partition.
     """
     threshold = thresholds["update"]
-    workloads, frontends = _select_workloads(judge, current_inventory, update_obstacle)
-    if not workloads:
-        return
 
-    with (
-        Traffic(cluster, frontends, threshold) as traffic,
-        StateRecorder(cluster) as recorder,
-        RolloutManager(cluster, workloads, seconds=2 * threshold.within + 120) as updates,
-        traffic.fault("update"),
-    ):
+    def update(updates: RolloutManager, recorder: StateRecorder) -> list[Rollout]:
         rollouts = updates.restart(recorder)
         updates.wait(recorder, rollouts, timeout=threshold.within)
-        rollbacks = updates.roll_back(recorder)
-        updates.wait(recorder, rollbacks, timeout=threshold.within)
+        for rollout in rollouts:
+            _judge_completion(judge, rollout, "update", threshold)
+        return rollouts
 
-    for action, batch in (("update", rollouts), ("rollback", rollbacks)):
-        for rollout in batch:
-            _judge_completion(judge, rollout, action, threshold)
-
-    _judge_requests(judge, traffic, updates, rollouts)
+    workloads = _select_workloads(judge, current_inventory, update_obstacle)
+    _roll_out_and_back(cluster, judge, current_inventory, workloads, threshold, "update", update)
 
 
 @check(
@@ -115,19 +108,10 @@ def check_unpullable_image(
     rollback.
     """
     threshold = thresholds["image"]
-    workloads, frontends = _select_workloads(judge, current_inventory, _rollback_obstacle)
-    if not workloads:
-        return
 
-    with (
-        Traffic(cluster, frontends, threshold) as traffic,
-        StateRecorder(cluster) as recorder,
-        RolloutManager(cluster, workloads, seconds=2 * threshold.within + 120) as updates,
-        traffic.fault("an image that cannot be pulled"),
-    ):
+    def stall(updates: RolloutManager, recorder: StateRecorder) -> list[Rollout]:
         rollouts = updates.roll_out_unpullable_image(recorder)
-        started = clock.now()
-        earliest = started + MIN_STALL_SECONDS
+        earliest = clock.now() + MIN_STALL_SECONDS
 
         def all_stalled(state: ClusterState) -> bool:
             if state.asked <= earliest:
@@ -137,27 +121,45 @@ def check_unpullable_image(
         recorder.until(
             all_stalled, timeout=threshold.within, what="every rollout is stalled on its image"
         )
-        states = recorder.frames
-        rollbacks = updates.roll_back(recorder)
-        updates.wait(recorder, rollbacks, timeout=threshold.within)
+        for rollout in rollouts:
+            _judge_stalled(judge, rollout, recorder.frames)
+        return rollouts
 
-    for rollout in rollouts:
-        _judge_stalled(judge, rollout, states)
-
-    for rollout in rollbacks:
-        _judge_completion(judge, rollout, "rollback", threshold)
-
-    _judge_requests(judge, traffic, updates, rollouts)
+    workloads = _select_workloads(judge, current_inventory, _rollback_obstacle)
+    name = "an image that cannot be pulled"
+    _roll_out_and_back(cluster, judge, current_inventory, workloads, threshold, name, stall)
 
 
-def _judge_requests(
-    judge: Judge, traffic: Traffic, updates: RolloutManager, started: Iterable[Rollout]
+def _roll_out_and_back(
+    cluster: Cluster,
+    judge: Judge,
+    inventory: Inventory,
+    workloads: Sequence[Workload],
+    threshold: TrialThreshold,
+    name: str,
+    roll_out: Callable[[RolloutManager, StateRecorder], list[Rollout]],
 ) -> None:
-    """Checks the requests during the rollouts that started. A workload without a rollout is inconclusive."""
+    """Calls ``roll_out`` under traffic, and rolls the workloads back. Judges the rollbacks, and the requests during the
+    rollouts that started. A workload without a rollout is inconclusive."""
+    if not workloads:
+        return
+
+    with (
+        service_trial(cluster, frontends_of(inventory, workloads), threshold) as run,
+        StateRecorder(cluster) as recorder,
+        RolloutManager(cluster, workloads, seconds=2 * threshold.within + 120) as updates,
+    ):
+        with run.fault(name):
+            rollouts = roll_out(updates, recorder)
+            rollbacks = updates.roll_back(recorder)
+            updates.wait(recorder, rollbacks, timeout=threshold.within)
+        run.await_recovery()
+
+    for rollback in rollbacks:
+        _judge_completion(judge, rollback, "rollback", threshold)
     for workload, reason in updates.refused:
         judge.inconclusive(workload, f"its template could not be changed: {reason}")
-    traffic.touched = {str(rollout.workload) for rollout in started}
-    traffic.judge(judge)
+    judge_services(judge, run, threshold, [rollout.workload for rollout in rollouts])
 
 
 def _judge_stalled(judge: Judge, rollout: Rollout, states: Sequence[ClusterState]) -> None:
@@ -203,23 +205,19 @@ def _judge_completion(
 
 def _select_workloads(
     judge: Judge, inventory: Inventory, skip_reason: Callable[[Workload], str]
-) -> tuple[list[Workload], list[ServiceFrontend]]:
-    """Returns the updatable workloads behind a Service, and their frontends. Reports why the others are skipped."""
+) -> list[Workload]:
+    """Returns the updatable workloads behind a Service. Reports why the others are skipped."""
     require_workloads(inventory)
-    frontends = service_frontends.fronts(inventory)
     chosen = []
-    served = {str(frontend.workload) for frontend in frontends}
     for workload in inventory.scalable:
         reason = skip_reason(workload)
-        if not reason and str(workload) not in served:
+        if not reason and not frontends_of(inventory, [workload]):
             reason = NO_FRONT
         if reason:
             judge.skipped(workload, reason)
         else:
             chosen.append(workload)
-
-    names = {str(workload) for workload in chosen}
-    return chosen, [frontend for frontend in frontends if str(frontend.workload) in names]
+    return chosen
 
 
 def update_obstacle(workload: Workload) -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import nullcontext
 from functools import partial
 from types import SimpleNamespace
-from typing import Any, Self
+from typing import Any
 
 import pytest
 
@@ -16,9 +16,10 @@ from pytest_k8sha.core.errors import ApiError, EnvironmentFailure
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.experiments.faults import unpullable_image
+from pytest_k8sha.experiments.faults.trial import trial
 from pytest_k8sha.experiments.probes.cluster_health import state_recorder
 from pytest_k8sha.experiments.probes.cluster_health.state_recorder import ClusterState, PodState
-from pytest_k8sha.experiments.probes.traffic import Traffic
+from pytest_k8sha.experiments.probes.source import Source
 from pytest_k8sha.experiments.probes.traffic_thresholds import TrialThreshold
 from pytest_k8sha.experiments.undo_handlers import WAYS
 from tests.unit.workload_sample import inventory, service, workload
@@ -32,11 +33,15 @@ FIRST = {
 }
 
 
-class Unfelt(Traffic):
-    """Traffic that these tests ignore."""
+def without_requests(_: Any, frontends: Any, __: Any) -> Any:
+    """A trial whose clients have no objective, so that only the rollouts are judged."""
+    return trial([(front, nullcontext(ignored_source())) for front in frontends])
 
-    def __enter__(self) -> Self:
-        return self
+
+def ignored_source() -> Source:
+    source = Source("web", list, rate=20, timeout=2)
+    source.halt()
+    return source
 
 
 class World:
@@ -162,7 +167,7 @@ def staged(world: World, monkeypatch: pytest.MonkeyPatch) -> Any:
     monkeypatch.setattr(state_recorder, "look", world.look)
     monkeypatch.setattr(state_recorder, "POLL_INTERVAL", 0.02)
     monkeypatch.setattr(rolling_update, "MIN_STALL_SECONDS", 0.1)
-    monkeypatch.setattr(rolling_update, "Traffic", Unfelt)
+    monkeypatch.setattr(rolling_update, "service_trial", without_requests)
     monkeypatch.setattr(rollouts, "ClusterLock", lambda *_: nullcontext())
     return world
 
@@ -185,9 +190,9 @@ def test_a_policy_that_refuses_leaves_the_deployment_open(monkeypatch: pytest.Mo
     web = workload(replicas=2, selector={"matchLabels": {"app": "web"}})
     found = inventory(web, services=[service(clusterIP="10.96.0.7")])
     thresholds = dict.fromkeys(("image", "update"), TrialThreshold("", 1.0, "a test"))
-    for trial in (rolling_update.check_unpullable_image, rolling_update.check_rollout):
+    for check in (rolling_update.check_unpullable_image, rolling_update.check_rollout):
         judge = Judge()
-        trial(staged(world, monkeypatch), found, thresholds, judge)
+        check(staged(world, monkeypatch), found, thresholds, judge)
         assert judge.conclude()[0] is Verdict.INCONCLUSIVE
         [open_, users] = judge.findings
         assert (open_.subject, open_.verdict) == ("Deployment shop/web", Verdict.INCONCLUSIVE)
