@@ -187,7 +187,7 @@ def _drain(stage: Stage) -> None:
         THRESHOLDS["drain"],
     )
     draining.check_drain(drained, stage.fresh("AVL-NOD-003"))
-    drained.traffic.judge(stage.fresh("AVL-SRV-002"))
+    draining.check_evictions(drained, stage.fresh("AVL-SRV-002"))
 
 
 def _kubelet(stage: Stage) -> None:

@@ -8,6 +8,11 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.checks.availability import control_sets
+from pytest_k8sha.checks.availability.disruptions.services import (
+    ServiceTrial,
+    judge_services,
+    service_trial,
+)
 from pytest_k8sha.checks.availability.workloads.scaling.shared_claims import ADD_REPLICAS
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.catalogue.declaration import Cause, check
@@ -24,7 +29,6 @@ from pytest_k8sha.experiments.probes.cluster_health.state_recorder import (
     StateRecorder,
 )
 from pytest_k8sha.experiments.probes.measured_duration import MeasuredDuration
-from pytest_k8sha.experiments.probes.traffic import Traffic
 from pytest_k8sha.models.routes import service_frontends
 
 if TYPE_CHECKING:
@@ -64,7 +68,9 @@ class DrainResult:
 
     node: str
     threshold: TrialThreshold
-    traffic: Traffic
+    trial: ServiceTrial
+    affected: list[Workload] = field(default_factory=list)
+    """The workloads that lost a ready pod."""
     blocked: dict[Target, str] = field(default_factory=dict)
     """The pods that could not be evicted, each with the refusal."""
     evicted: dict[Target, float] = field(default_factory=dict)
@@ -148,7 +154,7 @@ def check_cordon(
     trial=FaultTrial("drain", sufficient=False, suggested=True),
 )
 def check_evictions(drained: DrainResult, judge: Judge) -> None:
-    drained.traffic.judge(judge)
+    judge_services(judge, drained.trial, drained.threshold, drained.affected)
 
 
 def drain(cluster: Cluster, inventory: Inventory, threshold: TrialThreshold) -> DrainResult:
@@ -156,10 +162,6 @@ def drain(cluster: Cluster, inventory: Inventory, threshold: TrialThreshold) -> 
     require_workloads(inventory)
     node = choose_worker(inventory)
     engine = NodesEngine(cluster, partly=True)
-    frontends = service_frontends.fronts(inventory)
-    result = DrainResult(node, threshold, Traffic(cluster, frontends, threshold, avoid=[node]))
-    affected = _workloads_on(inventory, node)
-
     experiment = node_fault(
         cluster,
         "drain",
@@ -170,36 +172,36 @@ def drain(cluster: Cluster, inventory: Inventory, threshold: TrialThreshold) -> 
         accept=["outage", "foreign"],
         engine=engine,
     )
-    with result.traffic as traffic, StateRecorder(cluster) as recorder:
+    frontends = service_frontends.fronts(inventory)
+    on_node = _workloads_on(inventory, node)
+    with (
+        service_trial(cluster, frontends, threshold, avoid=[node]) as run,
+        StateRecorder(cluster) as recorder,
+    ):
         before = recorder.last
-        with traffic.fault("drain") as injected, experiment.running():
-            result.began, _ = experiment.report.injected
-            injected(result.began, clock.now())  # the fault includes the evictions
+        with run.inject("drain", experiment) as fault:
+            fault.end = clock.now()  # the fault includes the evictions
+            result = DrainResult(node, threshold, run, began=fault.start)
             evicted_uids = {pod.uid for pod in engine.evicted}
-            evictable = _without_blocked(affected, engine.blocked)
-            _await_move(recorder, result, evicted_uids, evictable)
+            _await_move(recorder, result, evicted_uids, _without_blocked(on_node, engine.blocked))
 
             # Read before the uncordon, after which pending pods can be scheduled on the node.
-            for workload, _ in affected:
+            for workload, _ in on_node:
                 result.reasons[str(workload)] = recorder.last.troubles(workload)
 
-        result.blocked = dict(engine.blocked)
-        result.evicted = dict(engine.evicted)
-        result.left = engine.left
-        result.blockages = dict(engine.blockages)
+    result.blocked = engine.blocked
+    result.evicted = engine.evicted
+    result.left = engine.left
+    result.blockages = engine.blockages
 
-        touched = set()
-        for workload in inventory.scalable:
-            if any(pod.uid in evicted_uids for pod in before.ready(workload)):
-                touched.add(str(workload))
-        traffic.touched = touched
-
-        for pod in engine.evicted:
-            result.ended[pod] = recorder.moment(partial(_is_gone, pod.uid), since=result.began)
-        for workload, names in affected:
-            moved = recorder.moment(partial(has_left, node, workload), since=result.began)
-            result.moved.append((workload, names, moved))
-
+    for workload in inventory.scalable:
+        if any(pod.uid in evicted_uids for pod in before.ready(workload)):
+            result.affected.append(workload)
+    for pod in engine.evicted:
+        result.ended[pod] = recorder.moment(partial(_is_gone, pod.uid), since=result.began)
+    for workload, names in on_node:
+        moved = recorder.moment(partial(has_left, node, workload), since=result.began)
+        result.moved.append((workload, names, moved))
     return result
 
 

@@ -19,6 +19,7 @@ from pytest_k8sha.checks.availability.disruptions import (
     scaling,
     zones,
 )
+from pytest_k8sha.checks.availability.disruptions.services import judge_services
 from pytest_k8sha.checks.availability.networking import (
     ingress_replica_loss,
     sessions,
@@ -32,12 +33,12 @@ from pytest_k8sha.experiments.faults import preflight
 from pytest_k8sha.experiments.faults.engine import Target as FaultTarget
 from pytest_k8sha.experiments.faults.engines.pods import PodsEngine
 from pytest_k8sha.experiments.faults.selection import Pods
+from pytest_k8sha.experiments.faults.trial import Trial
 from pytest_k8sha.experiments.probes import traffic_thresholds
 from pytest_k8sha.experiments.probes.cluster_health.failure_domains import Place
 from pytest_k8sha.experiments.probes.cluster_health.state_recorder import ClusterState, PodState
 from pytest_k8sha.experiments.probes.cluster_health.transition import ObservedTransition
 from pytest_k8sha.experiments.probes.target import Target
-from pytest_k8sha.experiments.probes.traffic import Traffic
 from pytest_k8sha.models.routes import route_apis, service_frontends
 from pytest_k8sha.models.routes.service_frontends import ServiceFrontend
 from pytest_k8sha.results.html.timeline import Timeline
@@ -208,13 +209,12 @@ def test_a_pod_that_disappeared_before_the_fault_is_inconclusive():
 
 def test_traffic_to_a_workload_that_the_fault_missed_is_not_evaluated():
     missed = frontend(workload("two"), service("two"))
-    traffic = Traffic(unconnected_cluster(), [missed], traffic_thresholds.DEFAULTS["kill"])
+    run = Trial()
     unused_probe = object()
-    traffic.probes.append((missed, unused_probe))
-    traffic.touched = {str(workload("one"))}
+    run.clients.append((missed, unused_probe))
     judge = Judge()
 
-    traffic.judge(judge)
+    judge_services(judge, run, traffic_thresholds.DEFAULTS["kill"], affected=[workload("one")])
 
     assert [finding.verdict for finding in judge.findings] == [Verdict.NOT_EVALUATED]
 
@@ -334,8 +334,7 @@ def judge_pod_loss(recovery):
 
 def judge_drain(recovery=IN_TIME, **observed):
     observed.setdefault("evicted", {WEB_POD: 2.0})
-    traffic = Traffic(unconnected_cluster(), [], WITHIN_120_SECONDS)
-    drain = draining.DrainResult("node-1", WITHIN_120_SECONDS, traffic, **observed)
+    drain = draining.DrainResult("node-1", WITHIN_120_SECONDS, Trial(), **observed)
     drain.moved.append((workload("web"), ["web-1"], recovery))
     judge = Judge()
 
