@@ -20,6 +20,11 @@ from pytest_k8sha.checks.availability.disruptions.draining import (
     has_left,
     require_workloads,
 )
+from pytest_k8sha.checks.availability.disruptions.services import (
+    ServiceTrial,
+    judge_services,
+    service_trial,
+)
 from pytest_k8sha.checks.availability.workloads.scaling.shared_claims import ADD_REPLICAS
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.catalogue.declaration import Cause, check
@@ -36,7 +41,6 @@ from pytest_k8sha.experiments.probes.cluster_health.state_recorder import (
     StateRecorder,
 )
 from pytest_k8sha.experiments.probes.measured_duration import MeasuredDuration
-from pytest_k8sha.experiments.probes.traffic import Traffic
 from pytest_k8sha.models.routes import service_frontends
 
 if TYPE_CHECKING:
@@ -97,13 +101,12 @@ class NodeLossResult:
 
     node: str
     threshold: TrialThreshold
-    traffic: Traffic
+    trial: ServiceTrial
     recorder: StateRecorder
     shares: list[AffectedWorkload] = field(default_factory=list)
     """The workloads that had ready pods on the node."""
     began: float = 0.0
     declared: float | None = None
-    ended: float = 0.0
     claims_after: dict[str, str] = field(default_factory=dict)
     stale: list[ServiceFrontend] = field(default_factory=list)
     """The Services that answered every request, although they had no ready endpoint."""
@@ -158,8 +161,9 @@ def check_kubelet_loss(without_kubelet: NodeLossResult, judge: Judge) -> None:
     experiment prefers a worker node that runs a StatefulSet pod. The objective applies until the
     node is powered off.
     """
-    without_kubelet.traffic.judge(judge)
-    for frontend in without_kubelet.stale:
+    loss = without_kubelet
+    judge_services(judge, loss.trial, loss.threshold, [share.workload for share in loss.shares])
+    for frontend in loss.stale:
         judge.inconclusive(
             frontend,
             "it had no ready endpoint, but its proxy or load balancer still used the old endpoints",
@@ -176,30 +180,30 @@ def kubelet(
         node = node or node_with_stateful_pods(inventory)
     node = node or choose_worker(inventory)
 
-    traffic = Traffic(cluster, service_frontends.fronts(inventory), threshold, avoid=[node])
-    loss = NodeLossResult(node, threshold, traffic, StateRecorder(cluster))
-    with traffic, loss.recorder, ExitStack() as stack:
+    experiment = node_fault(
+        cluster, "node-stop-kubelet", "stop-kubelet", [node], prove_within=threshold.within
+    )
+    with (
+        service_trial(cluster, service_frontends.fronts(inventory), threshold, avoid=[node]) as run,
+        StateRecorder(cluster) as recorder,
+        ExitStack() as stack,
+    ):
+        loss = NodeLossResult(node, threshold, run, recorder)
         _record_affected(cluster, inventory, loss)
-        traffic.touched = {str(affected.workload) for affected in loss.shares}
-
-        experiment = node_fault(
-            cluster, "node-stop-kubelet", "stop-kubelet", [node], prove_within=threshold.within
-        )
-        with experiment.running() as running:
-            loss.began, _ = running.report.injected
-            with traffic.fault("kubelet") as injected:
-                injected(*running.report.injected)
-                _await_evictions(loss)
-                running.hold(HOLD_BEFORE_TAINT)
-                loss.recorder.until(
-                    lambda _: not _stale_frontends(loss),
-                    timeout=PROPAGATION_TIMEOUT,
-                    what="requests fail for each Service without a ready endpoint",
-                )
-                loss.stale = _stale_frontends(loss)
+        with run.inject("kubelet", experiment) as fault:
+            loss.began = fault.start
+            _await_evictions(loss)
+            experiment.hold(HOLD_BEFORE_TAINT)
+            recorder.until(
+                lambda _: not _stale_frontends(loss),
+                timeout=PROPAGATION_TIMEOUT,
+                what="requests fail for each Service without a ready endpoint",
+            )
+            loss.stale = _stale_frontends(loss)
 
             # Requests count only while the containers are running, not after the node is powered off.
-            traffic.stop()
+            run.await_recovery()
+            run.stop()
 
             stateful = [affected for affected in loss.shares if affected.stateful]
             if stateful:
@@ -209,8 +213,6 @@ def kubelet(
                 loss.declared = clock.now()
                 with out_of_service.tainted(cluster, node):
                     _await_recreation(cluster, loss, stateful)
-
-        loss.ended = clock.now()
     return loss
 
 
@@ -252,7 +254,7 @@ def _stale_frontends(loss: NodeLossResult) -> list[ServiceFrontend]:
     """Returns the Services that answered every request, although they once had no ready endpoint."""
     states = list(loss.recorder.within(loss.began))
     stale = []
-    for frontend, probe in loss.traffic.probes:
+    for frontend, probe in loss.trial.clients:
         service = (frontend.namespace, frontend.name)
         if not any(state.serving.get(service) == frozenset() for state in states):
             continue
