@@ -10,13 +10,17 @@ import threading
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.checks.availability.disruptions.draining import require_workloads
+from pytest_k8sha.checks.availability.disruptions.services import (
+    judge_services,
+    judge_unserved,
+    service_trial,
+)
 from pytest_k8sha.checks.availability.workloads.scaling import shared_claims
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
 from pytest_k8sha.experiments.faults.faults import node_fault
 from pytest_k8sha.experiments.probes.cluster_health import failure_domains
 from pytest_k8sha.experiments.probes.cluster_health.state_recorder import StateRecorder
-from pytest_k8sha.experiments.probes.traffic import Traffic
 from pytest_k8sha.models.routes import service_frontends
 
 if TYPE_CHECKING:
@@ -62,21 +66,23 @@ def lose(
 
     frontends = service_frontends.fronts(inventory)
     with (
-        Traffic(cluster, frontends, threshold, avoid=sorted(nodes)) as traffic,
+        service_trial(cluster, frontends, threshold, avoid=nodes) as run,
         StateRecorder(cluster) as recorder,
     ):
+
+        def await_users() -> None:
+            run.await_steady(threshold.within)
+            run.halt()  # a longer wait for pods would dilute the errors
+
         before = recorder.last
-        with experiment.judged(judge):
-            traffic.mark(f"{_describe(failure_domain)} is lost", experiment.report.injected)
+        with run.inject(f"{_describe(failure_domain)} is lost", experiment, judge):
             # The requests are ended from a thread, because `observe` may wait longer for the pods.
-            waiter = threading.Thread(
-                target=_halt_after_recovery, args=(traffic, threshold), name="users", daemon=True
-            )
+            waiter = threading.Thread(target=await_users, name="users", daemon=True)
             waiter.start()
             if rescheduling:
                 rescheduling.observe(experiment)
             waiter.join()  # each of its waits has a deadline
-            traffic.stop()  # errors while the nodes return are not part of the loss
+            run.stop()  # errors while the nodes return are not part of the loss
 
     affected = []
     for workload in inventory.scalable:
@@ -90,9 +96,8 @@ def lose(
             code = "outside-lost-zone" if failure_domain.zone else "outside-lost-node"
             judge.skipped(workload, reason, code=code)
 
-    traffic.touched = {str(workload) for workload in affected}
-    traffic.judge(judge)
-    traffic.judge_unasked(judge, affected)
+    judge_services(judge, run, threshold, affected)
+    judge_unserved(judge, run, threshold, affected)
     if rescheduling:
         rescheduling.finish(experiment)
 
@@ -119,9 +124,3 @@ def _judge_survivors(judge: Judge, workload: Workload, ready_on: list[str], lost
         remedy=remedy,
         code="single-zone" if lost.zone else "single-node",
     )
-
-
-def _halt_after_recovery(traffic: Traffic, threshold: TrialThreshold) -> None:
-    """Ends the requests once the Services have recovered: a longer wait for pods would dilute their errors."""
-    traffic.settle(threshold.within)
-    traffic.measurement.halt()
