@@ -5,11 +5,12 @@ An autoscaler without metrics does nothing, and only its *ScalingActive* conditi
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.checks.availability import control_sets
+from pytest_k8sha.checks.availability.disruptions.services import ServiceTrial, service_trial
 from pytest_k8sha.checks.availability.workloads.scaling import scale_down
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.catalogue.declaration import Cause, check
@@ -19,10 +20,10 @@ from pytest_k8sha.core.kubernetes.autoscalers import scale_target
 from pytest_k8sha.core.kubernetes.conditions import condition
 from pytest_k8sha.core.kubernetes.objects import Object, value_at
 from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.core.wait import wait_at_most
+from pytest_k8sha.core.wait import parallel_map, wait_at_most
+from pytest_k8sha.experiments.faults.trial import time_until
 from pytest_k8sha.experiments.probes.cluster_health.transition import ObservedTransition
 from pytest_k8sha.experiments.probes.measured_duration import MeasuredDuration
-from pytest_k8sha.experiments.probes.traffic import Traffic
 from pytest_k8sha.models.routes import service_frontends
 from pytest_k8sha.models.workloads.model import Inventory, Workload, age
 
@@ -57,8 +58,6 @@ class Scaled:
     """The highest utilization that the autoscaler has reported, as a ratio to its target. Its tolerance is 0.1."""
     inactive: str = ""
     """Why the autoscaler is inactive, from its ScalingActive condition."""
-    asked: float = 0.0
-    """When the last poll started, on the monotonic clock."""
     risen: ObservedTransition = field(default_factory=ObservedTransition)
     """When more replicas were ready, in seconds after the start of the load."""
     fallen: ObservedTransition = field(default_factory=ObservedTransition)
@@ -77,7 +76,6 @@ class Scaled:
     def look(self, cluster: Cluster) -> None:
         """Reads the status of the autoscaler, and the number of ready replicas."""
         meta = self.scaler["metadata"]
-        self.asked = clock.now()
         self.scaler = cluster.resource("autoscaling/v2", "HorizontalPodAutoscaler").get(
             meta["name"], meta["namespace"]
         )
@@ -95,6 +93,20 @@ class Scaled:
             self.inactive = f"{active['reason']}: {redact_text(active['message'])}"
 
         self.load = max([self.load, *_utilization_ratios(self.scaler)])
+
+    def time_until_scaled(
+        self, cluster: Cluster, since: float, limit: float, *, up: bool
+    ) -> ObservedTransition:
+        """Returns the time until more replicas are ready than before the load, or else until no more are."""
+
+        def has_scaled() -> bool:
+            self.look(cluster)
+            return (self.replicas > self.before) == up
+
+        goal = f"{self.workload} has scaled {'up' if up else 'down'}"
+        return time_until(
+            has_scaled, (since, since), goal=goal, limit=limit, interval=_POLL_INTERVAL
+        )
 
 
 def _cpu_targets(scaler: Object) -> dict[str, float]:
@@ -144,13 +156,7 @@ def check_autoscaling(
         raise NotEvaluated("there is no HorizontalPodAutoscaler")
 
     autoscalers = list(_testable(judge, current_inventory))
-    deadline = clock.Deadline(METRICS_TIMEOUT)
-
-    def is_active_or_overdue(autoscaler: Scaled) -> bool:
-        created = autoscaler.scaler["metadata"]["creationTimestamp"]
-        return not autoscaler.inactive or (deadline.passed and age(created) > WARMUP_SECONDS)
-
-    _poll_until(cluster, autoscalers, is_active_or_overdue, WARMUP_SECONDS)
+    _await_metrics(cluster, autoscalers)
     tested = [autoscaler for autoscaler in autoscalers if _can_scale_up(judge, autoscaler)]
     if not tested:
         return
@@ -158,40 +164,56 @@ def check_autoscaling(
     started_at = clock.now()
     frontends = [replace(autoscaler.front, rate=autoscaler.front.load) for autoscaler in tested]
 
-    def has_risen(autoscaler: Scaled) -> bool:
-        has_more = autoscaler.replicas > autoscaler.before
-        return _record(autoscaler, autoscaler.risen, started_at, happened=has_more)
+    def await_rise(autoscaler: Scaled) -> None:
+        limit = threshold.within
+        autoscaler.risen = autoscaler.time_until_scaled(cluster, started_at, limit, up=True)
 
     # These requests are only load, so they have no availability objective.
-    with Traffic(cluster, frontends, replace(threshold, objective_text="")) as traffic:
-        reached = {str(frontend) for frontend, _ in traffic.probes}
-        _poll_until(cluster, tested, has_risen, threshold.within)
+    with service_trial(cluster, frontends, replace(threshold, objective_text="")) as run:
+        parallel_map(await_rise, tested, workers=len(tested))
 
-    traffic.judge_open(judge)
-    tested = [autoscaler for autoscaler in tested if str(autoscaler.front) in reached]
-    tested = list(_with_full_load(judge, tested, traffic))
     ended = clock.now()
-    scaled_up = [autoscaler for autoscaler in tested if autoscaler.risen.hi is not None]
-    longest = max((autoscaler.window for autoscaler in scaled_up), default=0.0) + threshold.within
 
-    def has_fallen(autoscaler: Scaled) -> bool:
-        is_back = autoscaler.replicas <= autoscaler.before
-        return _record(autoscaler, autoscaler.fallen, ended, happened=is_back)
+    def await_fall(autoscaler: Scaled) -> None:
+        limit = autoscaler.window + threshold.within
+        if autoscaler.risen.hi is not None:
+            autoscaler.fallen = autoscaler.time_until_scaled(cluster, ended, limit, up=False)
 
-    _poll_until(cluster, scaled_up, has_fallen, longest)
-    for autoscaler in tested:
+    loaded = list(_with_full_load(judge, tested, run))
+    parallel_map(await_fall, loaded, workers=len(tested))
+    for autoscaler in loaded:
         _judge(judge, autoscaler, threshold)
 
 
-def _with_full_load(judge: Judge, autoscalers: list[Scaled], traffic: Traffic) -> Iterator[Scaled]:
+def _await_metrics(cluster: Cluster, autoscalers: list[Scaled]) -> None:
+    """Waits until each autoscaler is active, or has had the time to get its metrics."""
+    deadline = clock.Deadline(METRICS_TIMEOUT)
+
+    def is_active_or_overdue(autoscaler: Scaled) -> bool:
+        created = autoscaler.scaler["metadata"]["creationTimestamp"]
+        return not autoscaler.inactive or (deadline.passed and age(created) > WARMUP_SECONDS)
+
+    def poll() -> bool:
+        for autoscaler in autoscalers:
+            autoscaler.look(cluster)
+        return all(map(is_active_or_overdue, autoscalers))
+
+    goal = "the autoscalers have metrics"
+    wait_at_most(poll, goal=goal, timeout=WARMUP_SECONDS, interval=_POLL_INTERVAL, growth=1.0)
+
+
+def _with_full_load(judge: Judge, autoscalers: list[Scaled], run: ServiceTrial) -> Iterator[Scaled]:
     """Yields the autoscalers that got their load or scaled up anyway. Reports the others."""
-    problems = {str(frontend): probe.outage().broken for frontend, probe in traffic.probes}
+    for frontend, reason in run.unreached:
+        judge.inconclusive(frontend, reason)
+
+    problems = {str(frontend): probe.outage().broken for frontend, probe in run.clients}
     for autoscaler in autoscalers:
-        problem = problems[str(autoscaler.front)]
+        problem = problems.get(str(autoscaler.front))
         if problem and autoscaler.risen.hi is None:
             reason = f"it did not scale up, but its pods may not have got the full load: {problem}"
             judge.inconclusive(autoscaler.scaler, reason)
-        else:
+        elif problem is not None:
             yield autoscaler
 
 
@@ -231,34 +253,6 @@ def _can_scale_up(judge: Judge, autoscaler: Scaled) -> bool:
     else:
         return True
     return False
-
-
-def _poll_until(
-    cluster: Cluster, autoscalers: list[Scaled], is_done: Callable[[Scaled], bool], timeout: float
-) -> None:
-    def poll() -> bool:
-        for autoscaler in autoscalers:
-            autoscaler.look(cluster)
-        # No short circuit: each call records its result.
-        reached = [is_done(autoscaler) for autoscaler in autoscalers]
-        return all(reached)
-
-    # After a timeout, each autoscaler is reported individually.
-    wait_at_most(
-        poll,
-        goal="the autoscalers have scaled",
-        timeout=timeout,
-        interval=_POLL_INTERVAL,
-        growth=1.0,
-    )
-
-
-def _record(
-    autoscaler: Scaled, transition: ObservedTransition, since: float, *, happened: bool
-) -> bool:
-    """Records the last poll, and returns whether the transition has happened."""
-    transition.look(so=happened, asked=autoscaler.asked - since, answered=clock.now() - since)
-    return transition.hi is not None
 
 
 def _judge(judge: Judge, autoscaler: Scaled, threshold: TrialThreshold) -> None:
