@@ -8,27 +8,21 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from functools import partial
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.finding import ref_of
 from pytest_k8sha.core.kubernetes import selectors
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.wait import wait_at_most
 from pytest_k8sha.experiments.faults.effects.meters import name_of
-from pytest_k8sha.experiments.faults.engines.pods import PodsEngine
-from pytest_k8sha.experiments.faults.experiment import Experiment
-from pytest_k8sha.experiments.faults.faults import CHECK_RISKS, pod_fault_spec
-from pytest_k8sha.experiments.probes.availability import Probe, availability
-from pytest_k8sha.experiments.probes.measurement import Measurement
+from pytest_k8sha.experiments.faults.faults import CHECK_RISKS, pod_fault
+from pytest_k8sha.experiments.faults.trial import probing, trial
 from pytest_k8sha.models.workloads.model import subject
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge
-    from pytest_k8sha.experiments.faults.spec import ExperimentSpec
     from pytest_k8sha.experiments.probes.target import Target
     from pytest_k8sha.experiments.probes.traffic_thresholds import TrialThreshold
 
@@ -56,20 +50,6 @@ class ReplicaFault:
     name: str
     action: str
     watched: float = 0.0
-
-    def order(self, pods: Sequence[Object], threshold: TrialThreshold) -> ExperimentSpec:
-        """Returns the specification of the experiment that removes these pods."""
-        namespaces = [pod["metadata"]["namespace"] for pod in pods]
-        names = {name_of(pod) for pod in pods}
-        accept = ["system", *CHECK_RISKS, "empty"]
-        return pod_fault_spec(
-            self.name,
-            self.action,
-            namespaces,
-            names,
-            accept=accept,
-            recover_within=threshold.within,
-        )
 
 
 @dataclass(frozen=True)
@@ -140,42 +120,42 @@ def _lose(
     loss: ReplicaFault,
 ) -> None:
     """Stops one pod behind each Service at the same time, and evaluates each subject by its own responses."""
-    running: list[tuple[ReplicaSequence, Probe]] = []
-    new_probe = partial(
-        availability, objective=threshold.objective_text, journal=cluster.guard.journal
-    )
-    with Measurement() as measurement:
-        for sequence in sequences:
-            probe = new_probe(
-                sequence.asked.target, rate=sequence.asked.rate, timeout=sequence.asked.timeout
-            )
-            try:
-                running.append((sequence, measurement.add_probe(probe)))
-            except Inconclusive as error:
-                judge.inconclusive(sequence.asked.subject, error.problem)
+    clients = []
+    for sequence in sequences:
+        asked = sequence.asked
+        objective = threshold.objective_text
+        requests = probing(cluster, asked.target, objective, rate=asked.rate, timeout=asked.timeout)
+        clients.append((sequence, requests))
 
-        if not running:
+    with trial(clients) as run:
+        for sequence, reason in run.unreached:
+            judge.inconclusive(sequence.asked.subject, reason)
+        if not run.clients:
             return
 
-        measurement.await_baseline()
-        pods = [sequence.pods[turn] for sequence, _ in running]
-        removal = Experiment(cluster, loss.order(pods, threshold), PodsEngine(cluster))
-        with measurement.during(
-            f"a replica is lost ({loss.action})", removal.judged(judge)
-        ) as live:
+        pods = [sequence.pods[turn] for sequence, _ in run.clients]
+        removal = pod_fault(
+            cluster,
+            loss.name,
+            loss.action,
+            [pod["metadata"]["namespace"] for pod in pods],
+            set(map(name_of, pods)),
+            accept=["system", *CHECK_RISKS, "empty"],
+            recover_within=threshold.within,
+        )
+        with run.inject(f"a replica is lost ({loss.action})", removal, judge):
             # The experiment reports it if the steady state does not return.
             wait_at_most(
-                lambda: all(sequence.whole(cluster, turn + 1) for sequence, _ in running),
+                lambda: all(sequence.whole(cluster, turn + 1) for sequence, _ in run.clients),
                 goal="every Service has its replicas again",
                 timeout=threshold.within,
                 interval=0.3,
                 growth=1.0,
             )
-            live.hold(loss.watched)
-        measurement.await_recovery(threshold.within)
+            removal.hold(loss.watched)
 
     removed_uids = {target.uid for target in removal.report.targets}
-    for sequence, probe in running:
+    for sequence, probe in run.clients:
         if sequence.pods[turn]["metadata"]["uid"] in removed_uids:
             description = f"{sequence.asked.subject} without pod {turn + 1} of {len(sequence.pods)}"
             probe.judge(
