@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.checks.availability import control_sets
 from pytest_k8sha.checks.availability.networking.dns_advice import Advice, DnsAdvice
-from pytest_k8sha.core import durations
 from pytest_k8sha.core.catalogue import permissions
 from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
@@ -24,12 +23,10 @@ from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.kubernetes.well_known_labels import ZONE
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.network.addresses import join_host_port
-from pytest_k8sha.experiments.probes.availability import Probe, availability
+from pytest_k8sha.experiments.faults.trial import probing, trial
 from pytest_k8sha.experiments.probes.cluster_health import failure_domains, managed_control_plane
-from pytest_k8sha.experiments.probes.measurement import Measurement
 from pytest_k8sha.experiments.probes.node_ports import node_address, node_port
 from pytest_k8sha.experiments.probes.node_tunnel import unreachable_node
-from pytest_k8sha.experiments.probes.outage import Fault
 from pytest_k8sha.experiments.probes.pod_target import inside
 from pytest_k8sha.experiments.probes.target import Target
 
@@ -37,6 +34,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge
+    from pytest_k8sha.experiments.probes.availability import Probe
     from pytest_k8sha.experiments.probes.traffic_thresholds import Thresholds, TrialThreshold
 
 
@@ -47,7 +45,7 @@ LABEL = "k8s-app=kube-dns"
 NAME = "kubernetes.default.svc.cluster.local"
 RATE = 50.0
 TIMEOUT = 1.0
-OBSERVE_FOR = "10s"
+OBSERVE_SECONDS = 10.0
 """How long queries continue after the loss is confirmed: enough to measure an error rate of 1 %."""
 RECOVERY_TIMEOUT = 30.0
 """Seconds for the other nodes to stop routing queries to a lost node once the cluster has noticed it. The probe ends as
@@ -247,14 +245,8 @@ def dns_probe(
         else:
             target = Target(f"dns://{join_host_port(*address)}/{NAME}")
 
-        with availability(
-            target,
-            rate=RATE,
-            timeout=TIMEOUT,
-            objective=threshold.objective_text,
-            journal=cluster.guard.journal,
-        ) as probe:
-            probe.await_baseline()
+        objective = threshold.objective_text
+        with probing(cluster, target, objective, rate=RATE, timeout=TIMEOUT) as probe:
             yield probe
 
 
@@ -298,7 +290,6 @@ def check_pod_loss(cluster: Cluster, thresholds: Thresholds, judge: Judge) -> No
 
     name = min(p["metadata"]["name"] for p in server.ready)
     risks = ["system", *CHECK_RISKS]
-    hold = durations.seconds(OBSERVE_FOR)
     experiment = pod_fault(
         cluster,
         "name-server",
@@ -307,14 +298,12 @@ def check_pod_loss(cluster: Cluster, thresholds: Thresholds, judge: Judge) -> No
         [name],
         accept=risks,
         recover_within=threshold.within,
-        hold=hold,
     )
-    with (
-        dns_probe(cluster, server, threshold) as probe,
-        Measurement([probe]).during("a pod of the name server", experiment.judged(judge)) as live,
-    ):
-        live.hold(experiment.spec.spec.hold)
-        probe.halt()  # waiting for the new pod would only dilute the error rate
+    with trial() as run:
+        probe = run.add_probe(dns_probe(cluster, server, threshold))
+        with run.inject("a pod of the name server", experiment, judge):
+            experiment.hold(OBSERVE_SECONDS)
+            run.halt()  # waiting for the new pod would only dilute the error rate
 
     probe.judge(judge, server.ref)
 
@@ -357,10 +346,10 @@ def check_node_loss(cluster: Cluster, thresholds: Thresholds, judge: Judge) -> N
         cluster, "name-server-node", "stop", [node], prove_within=threshold.within
     )
     lost = f"{node} with {pod_nodes[node]} of {pod_nodes.total()} pods"
-    with dns_probe(cluster, server, threshold, avoid=[node]) as probe, experiment.judged(judge):
-        measurement = Measurement([probe])
-        measurement.mark(Fault(f"{lost} is lost", *experiment.report.injected))
-        measurement.await_recovery(RECOVERY_TIMEOUT)
-        probe.halt()  # errors while the node returns are not part of the loss
+    with trial() as run:
+        probe = run.add_probe(dns_probe(cluster, server, threshold, avoid=[node]))
+        with run.inject(f"{lost} is lost", experiment, judge):
+            run.await_steady(RECOVERY_TIMEOUT)
+            run.halt()  # errors while the node returns are not part of the loss
 
     probe.judge(judge, f"{server.subject} without {lost}", name=server.subject, about=server)

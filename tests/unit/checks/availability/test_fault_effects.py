@@ -19,6 +19,7 @@ from pytest_k8sha.checks.availability.disruptions import (
     zones,
 )
 from pytest_k8sha.checks.availability.networking import cluster_dns, sessions
+from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import NotEvaluated, TransportError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
@@ -27,15 +28,18 @@ from pytest_k8sha.experiments.faults.engine import Plan
 from pytest_k8sha.experiments.faults.engine import Target as Hit
 from pytest_k8sha.experiments.faults.engines.pods import PodsEngine
 from pytest_k8sha.experiments.faults.spec import experiment_spec
+from pytest_k8sha.experiments.faults.trial import Trial, trial
 from pytest_k8sha.experiments.probes import traffic_thresholds
 from pytest_k8sha.experiments.probes.cluster_health.state_recorder import (
     ClusterState,
     PodState,
     StateRecorder,
 )
+from pytest_k8sha.experiments.probes.interval import Interval
+from pytest_k8sha.experiments.probes.objective import Objective
 from pytest_k8sha.experiments.probes.sample import RequestOutcome, Sample
+from pytest_k8sha.experiments.probes.source import Source
 from pytest_k8sha.experiments.probes.target import Target
-from pytest_k8sha.experiments.probes.traffic import Traffic
 from pytest_k8sha.models.routes.service_frontends import ServiceFrontend
 from tests import detection
 from tests.unit.workload_sample import inventory, nodes, pods, service, thing, workload
@@ -48,11 +52,14 @@ if TYPE_CHECKING:
 THRESHOLD = traffic_thresholds.DEFAULTS["kubelet"]
 
 
-class Probed:
+class Probed(Source):
     """A probe that notes the calls of its methods. ``said`` is the instance that answers it."""
 
     def __init__(self, said: str = "") -> None:
-        self.objective, self.faults, self.log = "any", [], []  # type: ignore[var-annotated]
+        super().__init__(
+            "web", list, rate=20, timeout=2, objective=Objective.parse("error_rate <= 0%")
+        )
+        self.log: list[str] = []
         self.said = said
 
     def __enter__(self) -> Self:
@@ -63,15 +70,17 @@ class Probed:
     def samples(self) -> list[Any]:
         return [SimpleNamespace(ok=True, instance=self.said, done=1.0)]
 
-    def await_baseline(self) -> None: ...
-
-    def await_recovery(self, _: float) -> None: ...
+    def steady_until(self, _: float) -> float:
+        return clock.now()
 
     def halt(self) -> None:
-        self.log.append("halted")
+        if not self.is_halted:
+            self.log.append("halted")
+        super().halt()
 
     def judge(self, judge: Judge, subject: object, **_: Any) -> None:
         judge.passed(subject, "nothing was felt")
+        judge.timelines.append({})
 
 
 class Removal:
@@ -97,8 +106,11 @@ class Removal:
             self.there.remove(pod)
             if self.back:
                 self.there.append(standing(f"{pod['metadata']['name']}-new"))
-        yield SimpleNamespace(report=self.report, hold=lambda _: self.log.append("held"))
+        yield self
         self.log.append("recovered")
+
+    def hold(self, _: float) -> None:
+        self.log.append("held")
 
 
 def standing(name: str) -> dict[str, Any]:
@@ -129,8 +141,8 @@ def test_each_pod_behind_a_service_has_its_turn(
     )
     monkeypatch.setattr(Removal, "back", back, raising=False)
     monkeypatch.setattr(Removal, "log", [], raising=False)
-    monkeypatch.setattr(replica_loss, "Experiment", Removal)
-    monkeypatch.setattr(replica_loss, "availability", lambda *_, **__: Probed())
+    monkeypatch.setattr(faults, "Experiment", Removal)
+    monkeypatch.setattr(replica_loss, "probing", lambda *_, **__: Probed())
     resource = SimpleNamespace(list=lambda *_, **__: list(Removal.there))
     cluster: Any = SimpleNamespace(
         resource=lambda *_: resource, guard=SimpleNamespace(journal=None)
@@ -235,7 +247,7 @@ def test_a_name_waits_only_after_an_eviction(
     there = node_loss.NodeLossResult(
         "node-1",
         THRESHOLD,
-        Traffic(Cluster.__new__(Cluster), [], THRESHOLD),
+        Trial(),
         recorded(*looks, (85.0, [second])),
     )
     there.shares, there.declared = [node_loss.AffectedWorkload(ledger, [first], tolerated)], 80.0
@@ -256,7 +268,7 @@ def test_a_name_is_watched_until_the_declaration(until: int, verdict: Verdict) -
     there = node_loss.NodeLossResult(
         "node-1",
         THRESHOLD,
-        Traffic(Cluster.__new__(Cluster), [], THRESHOLD),
+        Trial(),
         recorded(*looks, (85.0, [second])),
     )
     there.shares, there.declared = [node_loss.AffectedWorkload(ledger, [first], 2.0)], 80.0
@@ -272,7 +284,7 @@ def test_a_second_pod_of_a_name_is_a_breach_however_late() -> None:
     there = node_loss.NodeLossResult(
         "node-1",
         THRESHOLD,
-        Traffic(Cluster.__new__(Cluster), [], THRESHOLD),
+        Trial(),
         recorded((1.0, [first]), (78.0, [second])),
     )
     there.shares, there.declared = [node_loss.AffectedWorkload(ledger, [first], 2.0)], 80.0
@@ -305,14 +317,9 @@ def test_a_declaration_whose_answer_was_lost_is_taken_back() -> None:
     assert spec == {"taints": [{"key": "dedicated"}]}
 
 
-class Standing(Traffic):
-    """Traffic whose probes feel nothing."""
-
-    def __enter__(self) -> Self:
-        self.probes = [(front, Probed()) for front in self._frontends]  # type: ignore[misc]
-        return self
-
-    def settle(self, timeout: float = 0.0) -> None: ...
+def unaffected_trial(_: Any, frontends: Any, *__: Any, **___: Any) -> Any:
+    """A trial whose clients see no failure."""
+    return trial([(front, Probed()) for front in frontends])
 
 
 class RecordedStates(StateRecorder):
@@ -343,13 +350,15 @@ class Fault:
     def __init__(self, *_: Any) -> None: ...
 
     def running(self, *_: Any) -> Any:
-        return nullcontext(SimpleNamespace(report=self.report, hold=lambda _: None))
+        return nullcontext(self)
+
+    def hold(self, _: float) -> None: ...
 
     judged = running
 
 
 def of_drain(cluster: Any, judge: Judge, found: Any, threshold: Any) -> None:
-    draining.drain(cluster, found, threshold).traffic.judge(judge)
+    draining.check_evictions(draining.drain(cluster, found, threshold), judge)
 
 
 def of_kubelet(cluster: Any, judge: Judge, found: Any, threshold: Any) -> None:
@@ -358,9 +367,9 @@ def of_kubelet(cluster: Any, judge: Judge, found: Any, threshold: Any) -> None:
     )
 
 
-@pytest.mark.parametrize("trial", [of_drain, of_kubelet, zones.lose])
+@pytest.mark.parametrize("check", [of_drain, of_kubelet, zones.lose])
 def test_a_service_that_lost_no_pod_is_not_judged(
-    trial: Any, monkeypatch: pytest.MonkeyPatch
+    check: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """A Service whose pods were elsewhere felt nothing, which says nothing of it. Where that holds for all, nothing is
     passed."""
@@ -370,7 +379,7 @@ def test_a_service_that_lost_no_pod_is_not_judged(
     monkeypatch.setattr(draining, "NodesEngine", lambda *_, **__: engine)
     monkeypatch.setattr(node_loss, "_claim_uids", lambda *_: {})
     for module in (draining, node_loss, zones):
-        monkeypatch.setattr(module, "Traffic", Standing)
+        monkeypatch.setattr(module, "service_trial", unaffected_trial)
         monkeypatch.setattr(module, "StateRecorder", RecordedStates)
     monkeypatch.setattr(faults, "Experiment", Fault)
     three = nodes(3, zones=1)
@@ -383,7 +392,7 @@ def test_a_service_that_lost_no_pod_is_not_judged(
     verdicts = {}
     for every in ((web, api), (api,)):
         judge = Judge()
-        trial(
+        check(
             Cluster.__new__(Cluster),
             judge,
             inventory(*every, nodes=three, pods=placed, services=doors),
@@ -407,7 +416,7 @@ def test_answers_of_a_service_without_ready_endpoints_do_not_pass(endpoints, ver
     recorder = RecordedStates(None)
     recorder.last.serving["shop", "web"] = frozenset(endpoints)
     monkeypatch.setattr(node_loss, "_claim_uids", lambda *_: {})
-    monkeypatch.setattr(node_loss, "Traffic", Standing)
+    monkeypatch.setattr(node_loss, "service_trial", unaffected_trial)
     monkeypatch.setattr(node_loss, "StateRecorder", lambda _: recorder)
     monkeypatch.setattr(faults, "Experiment", Fault)
     web = workload(selector={"matchLabels": {"app": "web"}})
@@ -425,12 +434,11 @@ def test_the_pod_that_answers_a_kept_client_is_taken(said: str, taken: str) -> N
     """By the name that its answers give; where they tell none, that nothing was felt proves nothing."""
     web = workload(selector={"matchLabels": {"app": "web"}})
     door = ServiceFrontend(web, service(sessionAffinity="ClientIP"), "10.96.0.7", 80, "http", "/")
-    traffic = Traffic(Cluster.__new__(Cluster), [], THRESHOLD)
-    probe: Any = Probed(said)
-    traffic.probes.append((door, probe))
+    run = Trial()
+    run.clients.append((door, Probed(said)))
     one, judge = pod_loss.PodTarget(web, "web-1"), Judge()
     frame = recorded((0.0, [seen("web-1", "node-1"), seen("web-2", "node-2")])).last
-    pod_loss._target_affine_pod(judge, traffic, frame, [one])
+    pod_loss._target_affine_pod(judge, run, frame, [one])
     assert one.name == taken
     assert [f.verdict for f in judge.findings] == ([] if said == taken else [Verdict.INCONCLUSIVE])
 
@@ -468,7 +476,7 @@ def test_a_client_may_leave_a_pod_that_is_not_ready(
         ["web-2"],
     )
     judge = Judge()
-    sessions._judge_session(judge, looks, seat, (9.5, 9.6))
+    sessions._judge_session(judge, looks, seat, Interval(9.5, 9.6))
     assert judge.conclude()[0] is verdict, judge.findings
 
 
