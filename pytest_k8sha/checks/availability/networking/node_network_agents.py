@@ -8,8 +8,8 @@ this node and on another node also connect to each other through Services.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -26,11 +26,9 @@ from pytest_k8sha.core.wait import eventually, wait_at_most
 from pytest_k8sha.experiments import tenant_pods
 from pytest_k8sha.experiments.connections.probing import probe_pods
 from pytest_k8sha.experiments.faults.faults import CHECK_RISKS, pod_fault
-from pytest_k8sha.experiments.probes.availability import Probe, availability
-from pytest_k8sha.experiments.probes.measurement import Measurement
+from pytest_k8sha.experiments.faults.trial import Trial, probing, trial
 from pytest_k8sha.experiments.probes.node_ports import node_address
 from pytest_k8sha.experiments.probes.node_tunnel import unreachable_node
-from pytest_k8sha.experiments.probes.outage import Fault
 from pytest_k8sha.experiments.probes.pod_target import inside
 from pytest_k8sha.experiments.probes.sample import RequestOutcome
 from pytest_k8sha.experiments.probes.target import NONCE, Target
@@ -39,7 +37,7 @@ from pytest_k8sha.models.nodes.node_roles import is_control_plane
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.verdicts.judge import Judge
-    from pytest_k8sha.experiments.faults.experiment import Report
+    from pytest_k8sha.experiments.probes.availability import Probe
     from pytest_k8sha.experiments.probes.traffic_thresholds import Thresholds, TrialThreshold
 
 
@@ -188,50 +186,48 @@ class _Direction(NamedTuple):
     client_labels: dict[str, str]
 
 
-@contextmanager
+def _cross_node_directions(
+    cluster: Cluster, judge: Judge, namespace: str, node: str, target_pod: ReachablePod
+) -> list[_Direction]:
+    """Returns both directions, through Services, between ``target_pod`` and a pod on another node, if there is one."""
+    other_nodes = _other_nodes(cluster, node)
+    if not other_nodes:
+        reason = "no other node is schedulable, so there is no cross-node traffic"
+        judge.skipped(f"connections of pods on node {node}", reason)
+        return []
+
+    remote_labels = {LABEL: nonce("far")}
+    remote_service = _create_service(cluster, namespace, remote_labels)
+    inbound = Subject(f"connections of pods elsewhere to node {node}", ObjectRef("Node", node))
+    outbound = Subject(f"connections of pods on node {node} to elsewhere", ObjectRef("Node", node))
+    return [
+        _Direction(inbound, target_pod.service, other_nodes[-1], remote_labels),
+        _Direction(outbound, remote_service, node, {}),
+    ]
+
+
 def _cross_node_probes(
     cluster: Cluster,
     judge: Judge,
     namespace: str,
-    node: str,
-    target_pod: ReachablePod,
-    threshold: TrialThreshold,
-) -> Iterator[dict[str, Probe]]:
-    """Probes in both directions, through Services, between ``target_pod`` and a pod on another node. Reports the
-    directions that cannot be probed."""
-    other_nodes = _other_nodes(cluster, node)
-    remote_labels = {LABEL: nonce("far")}
-    directions = []
-    if other_nodes:
-        remote_service = _create_service(cluster, namespace, remote_labels)
-        inbound = f"connections of pods elsewhere to node {node}"
-        outbound = f"connections of pods on node {node} to elsewhere"
-        directions = [
-            _Direction(inbound, target_pod.service, other_nodes[-1], remote_labels),
-            _Direction(outbound, remote_service, node, {}),
-        ]
-    else:
-        reason = "no other node is schedulable, so there is no cross-node traffic"
-        judge.skipped(f"connections of pods on node {node}", reason)
+    directions: list[_Direction],
+    start: Callable[[Target], Probe],
+) -> dict[str, Probe]:
+    """Starts a probe for each direction, and reports those that cannot be probed."""
+    probes = {}
+    problem = ""
+    for subject, service, node, labels in directions:
+        url = _echo_url(service)
+        try:
+            if not problem:  # the second probe targets the pod of the first
+                target = inside(cluster, url, namespace=namespace, labels=labels, node=node)
+                probes[subject] = start(target)
+                continue
+        except (ApiError, Inconclusive, NotEvaluated) as error:
+            problem = str(error)
 
-    with ExitStack() as stack:
-        probes = {}
-        problem = ""
-        for subject, service, node_name, labels in directions:
-            url = _echo_url(service)
-            try:
-                if not problem:  # the second probe targets the pod of the first
-                    target = inside(
-                        cluster, url, namespace=namespace, labels=labels, node=node_name
-                    )
-                    probes[subject] = stack.enter_context(_probe(cluster, target, threshold))
-                    continue
-            except (ApiError, Inconclusive, NotEvaluated) as error:
-                problem = str(error)
-
-            reason = f"they failed before the agents were disrupted: {problem}"
-            judge.inconclusive(subject, reason, about=ObjectRef("Node", node))
-        yield probes
+        judge.inconclusive(subject, f"they failed before the agents were disrupted: {problem}")
+    return probes
 
 
 @check(
@@ -277,26 +273,25 @@ def check_network_agents(
     node, node_agents = choose(cluster)
     name = node["metadata"]["name"]
     rows = list[dict[str, str]]()
-    with Measurement() as measurement:
-        allowed, denied = measurement.enter_context(_target_pods(cluster, namespace, node))
-        direct: list[Probe] = []
+    with trial() as run:
+
+        def start(target: Target) -> Probe:
+            objective = threshold.objective_text
+            return run.add_probe(probing(cluster, target, objective, rate=RATE, timeout=TIMEOUT))
+
+        allowed, denied = run.enter_context(_target_pods(cluster, namespace, node))
         if _has_route(node, allowed):
+            direct = [start(Target(allowed.url)), start(Target(allowed.url, keep_alive=True))]
             denied_target = Target(denied.url)
-            for target in (Target(allowed.url), Target(allowed.url, keep_alive=True)):
-                probe = measurement.add_probe(_probe(cluster, target, threshold))
-                direct.append(probe)
         else:
+            direct = []
             denied_target = _from_another_node(cluster, namespace, name, denied)
 
-        cross_node = measurement.enter_context(
-            _cross_node_probes(cluster, judge, namespace, name, allowed, threshold)
-        )
-        measurement.probes += cross_node.values()
+        directions = _cross_node_directions(cluster, judge, namespace, name, allowed)
+        cross_node = _cross_node_probes(cluster, judge, namespace, directions, start)
         # The pod is reachable at first, which is the positive control for the policy. No fault is marked on it.
-        denied_probe = measurement.enter_context(
-            availability(
-                denied_target, rate=RATE, timeout=DENIED_TIMEOUT, journal=cluster.guard.journal
-            )
+        denied_probe = run.enter_context(
+            probing(cluster, denied_target, None, rate=RATE, timeout=DENIED_TIMEOUT)
         )
         enforced_at = _deny_ingress(cluster, namespace, denied, denied_probe)
         for action, outcome in ACTIONS.items():
@@ -308,9 +303,7 @@ def check_network_agents(
 
             agent_names = ", ".join(sorted(pod["metadata"]["name"] for pod in node_agents))
             rows.append({"node": name, "agents": agent_names, "were": outcome})
-            report = _disrupt_agents(cluster, judge, name, node_agents, threshold, action)
-            measurement.mark(Fault(f"agents are {outcome}", *report.injected))
-            if not report.phase("steady after").ok:
+            if not _disrupt_agents(cluster, judge, run, name, node_agents, threshold, action):
                 break
         removed_at = _allow_ingress(cluster, namespace, denied, denied_probe)
 
@@ -318,7 +311,7 @@ def check_network_agents(
     ref = ObjectRef("Node", name)
     _judge_direct_connections(judge, name, direct)
     for subject, probe in cross_node.items():
-        probe.judge(judge, subject, about=ref)
+        probe.judge(judge, subject)
 
     policy = Subject(f"a NetworkPolicy on node {name}", ref)
     _judge_policy(judge, policy, denied_probe, enforced_at, removed_at, name=str(ref))
@@ -339,13 +332,6 @@ def _judge_direct_connections(judge: Judge, node: str, probes: list[Probe]) -> N
     new, keep_alive = probes
     new.judge(judge, new_subject, name=str(ref), about=ref)
     keep_alive.judge(judge, established_subject, name=f"{ref} (keep-alive)", about=ref)
-
-
-def _probe(cluster: Cluster, target: Target, threshold: TrialThreshold) -> Probe:
-    objective = threshold.objective_text
-    return availability(
-        target, rate=RATE, timeout=TIMEOUT, objective=objective, journal=cluster.guard.journal
-    )
 
 
 def _deny_ingress(
@@ -390,12 +376,13 @@ def _allow_ingress(
 def _disrupt_agents(
     cluster: Cluster,
     judge: Judge,
+    run: Trial[str],
     node: str,
     node_agents: list[Object],
     threshold: TrialThreshold,
     action: str,
-) -> Report:
-    """Kills or deletes the agents, and waits until as many new ones are ready."""
+) -> bool:
+    """Kills or deletes the agents, and waits until as many new ones are ready. Returns whether they recovered."""
     namespaces = {pod["metadata"]["namespace"] for pod in node_agents}
     names = {pod["metadata"]["name"] for pod in node_agents}
     limit = threshold.within
@@ -419,7 +406,7 @@ def _disrupt_agents(
         ready = agents(cluster).get(node, [])
         return [pod for pod in ready if _container_ids(pod).isdisjoint(old_ids)]
 
-    with experiment.judged(judge) as live:
+    with run.inject(f"agents are {ACTIONS[action]}", experiment, judge):
         try:
             eventually(
                 new_agents,
@@ -439,9 +426,9 @@ def _disrupt_agents(
                 name=f"Node {node}",
                 code="network-agents-not-ready",
             )
-        live.hold(OBSERVE_SECONDS)
+        experiment.hold(OBSERVE_SECONDS)
 
-    return live.report
+    return bool(experiment.report.phase("steady after").ok)
 
 
 def _container_ids(pod: Object) -> set[str]:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from contextlib import nullcontext
 from types import SimpleNamespace
 from typing import Any
 
@@ -12,7 +11,6 @@ from pytest_k8sha.checks.availability.networking import node_network_agents
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
-from pytest_k8sha.experiments.probes import traffic_thresholds
 
 ELSEWHERE, FROM_HERE = (
     "connections of pods elsewhere to node a",
@@ -50,10 +48,10 @@ def test_what_cannot_be_asked_is_open(
     """Before any agent is touched: a node where the probe does not start, or a policy that keeps pods in, ends nothing
     else."""
 
-    def probe(_: object, target: Any, __: object) -> Any:
+    def start(target: Any) -> Any:
         if target.node in errors:
             raise errors[target.node]
-        return nullcontext(target)
+        return target
 
     monkeypatch.setattr(
         node_network_agents.probe_pods,
@@ -63,16 +61,14 @@ def test_what_cannot_be_asked_is_open(
     monkeypatch.setattr(
         node_network_agents, "inside", lambda *_, node, **__: SimpleNamespace(node=node)
     )
-    monkeypatch.setattr(node_network_agents, "_probe", probe)
     made = {"spec": {"clusterIP": "10.96.0.7"}}
     cluster: Any = SimpleNamespace(resource=lambda *_: SimpleNamespace(create=lambda *_: made))
     judge, door = (
         Judge(),
         node_network_agents.ReachablePod({}, "http://9.9.9.9:30080/hostname", made),
     )
-    with node_network_agents._cross_node_probes(
-        cluster, judge, "own", "a", door, traffic_thresholds.DEFAULTS["agents"]
-    ) as found:
-        assert list(found) == left
+    directions = node_network_agents._cross_node_directions(cluster, judge, "own", "a", door)
+    probes = node_network_agents._cross_node_probes(cluster, judge, "own", directions, start)
+    assert list(probes) == left
     assert {f.subject: f.verdict for f in judge.findings} == findings
     assert all(str(error) in judge.findings[0].seen for error in errors.values())
