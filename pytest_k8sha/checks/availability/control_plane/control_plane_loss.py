@@ -6,7 +6,6 @@ writes; both use the cluster's stable address, as clients do.
 
 from __future__ import annotations
 
-import math
 from collections.abc import Iterable
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
@@ -14,7 +13,6 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.checks.availability import control_sets
 from pytest_k8sha.checks.availability.control_plane import etcd as members
 from pytest_k8sha.checks.availability.control_plane.loss_measurement import (
-    RATE,
     REQUEST_TIMEOUT,
     LossMeasurement,
 )
@@ -26,17 +24,15 @@ from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.experiments.faults.engines.control_plane import DONE, MembersEngine
+from pytest_k8sha.experiments.faults.trial import time_until
 from pytest_k8sha.experiments.probes.cluster_health import control_plane
 from pytest_k8sha.experiments.probes.interval import Interval
 from pytest_k8sha.experiments.probes.measured_duration import MeasuredDuration
-from pytest_k8sha.experiments.probes.measurement import Measurement
-from pytest_k8sha.experiments.writes.data_loss.ledger import Ledger
-from pytest_k8sha.experiments.writes.data_loss.stores import ConfigMapStore
 from pytest_k8sha.experiments.writes.data_loss.writes import WriteOutcome
 
 if TYPE_CHECKING:
-    from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.verdicts.judge import Judge
+    from pytest_k8sha.experiments.writes.data_loss.ledger import Ledger
 
 QUORUM_LOSS_SECONDS = 3.0
 """Seconds for which the quorum stays lost. No write may be acknowledged in that time."""
@@ -96,12 +92,12 @@ def api_servers(loss_measurement: LossMeasurement) -> None:
     losses.append((0, "restart"))
     with loss_measurement.watched(
         "api", "API while an API server is lost", "kube-apiserver"
-    ) as probe:
+    ) as run:
         for member, action in losses:
             spec = {"component": "kube-apiserver", "numbers": [member]}
             name = f"api-{member}-{action}"
             experiment = loss_measurement.experiment(name, action, members=spec, blastRadius="50%")
-            with loss_measurement.lost("api", probe, experiment):
+            with loss_measurement.lost("api", run, experiment):
                 pass  # `lost` holds the fault until the API has recovered or exceeded the limit
 
 
@@ -139,15 +135,13 @@ def store_members(loss_measurement: LossMeasurement) -> None:
     if tolerated > 1:
         losses.append((f"{tolerated}-at-once", "kill", {}))
 
-    with loss_measurement.watched(
-        "writes", "writes while a member of etcd is lost", "etcd"
-    ) as probe:
+    with loss_measurement.watched("writes", "writes while a member of etcd is lost", "etcd") as run:
         for name, action, which in losses:
             spec = {"component": "etcd", "count": 1 if which else tolerated, **which}
             experiment = loss_measurement.experiment(
                 f"etcd-{name}", action, members=spec, blastRadius="50%"
             )
-            with loss_measurement.lost("writes", probe, experiment):
+            with loss_measurement.lost("writes", run, experiment):
                 pass  # `lost` holds the fault until writes have recovered or exceeded the limit
 
 
@@ -176,12 +170,12 @@ def cut_off(loss_measurement: LossMeasurement) -> None:
     spec = {"component": "etcd", "which": "leader"}
     with loss_measurement.watched(
         "writes", "writes while a member of etcd is cut off", "etcd"
-    ) as probe:
+    ) as run:
         experiment = loss_measurement.experiment(
             "etcd-alone", "cut", members=spec, blastRadius="50%"
         )
-        with loss_measurement.lost("writes", probe, experiment) as live:
-            [target] = live.report.targets
+        with loss_measurement.lost("writes", run, experiment):
+            [target] = experiment.report.targets
             subject = Subject(f"{target}, alone", target)
             value = b"no member may acknowledge this"
             try:
@@ -189,7 +183,7 @@ def cut_off(loss_measurement: LossMeasurement) -> None:
             except RequestError as error:
                 judge.passed(
                     f"{target}, alone",
-                    f"{live.report.effect}; a write was not acknowledged: {error}",
+                    f"{experiment.report.effect}; a write was not acknowledged: {error}",
                 )
             else:
                 observation = "it acknowledged a write without a quorum"
@@ -248,21 +242,13 @@ def _lose_quorum(measurement: LossMeasurement, action: str) -> None:
     lost = count - count // 2
     fault = f"{lost} of {count} members of etcd were {DONE[action]}"
     name = f"etcd: {action}"
-    store = ConfigMapStore(
-        measurement.cluster.client, measurement.namespace, timeout=REQUEST_TIMEOUT
-    )
-    ledger = Ledger.open(measurement.folder / f"quorum-{action}.ledger")
     spec = {"component": "etcd", "count": lost}
     radius = f"{100 * lost / count + 0.5:.0f}%"
     experiment = measurement.experiment(
         f"etcd-quorum-{action}", action, members=spec, blastRadius=radius, accept=["quorum"]
     )
-    with Measurement().writing(ledger, store, rate=RATE):
-        eventually(
-            lambda: _acknowledged_since(ledger, 0.0),
-            what="writes are acknowledged before the fault",
-            timeout=30.0,
-        )
+    with measurement.writing() as writer:
+        writer.await_history(1, timeout=30.0)
         with experiment.judged(judge) as live:
             _, quorum_lost_at = live.report.injected
             restarted_at = quorum_lost_at
@@ -273,13 +259,13 @@ def _lose_quorum(measurement: LossMeasurement, action: str) -> None:
                 live.mark_undone()
                 engine.give_back(action, live.report.targets[0])
                 _judge_no_acknowledgement(
-                    judge, ledger, quorum_lost_at, restarted_at, fault, name=name
+                    judge, writer.ledger, quorum_lost_at, restarted_at, fault, name=name
                 )
 
             def new_writes() -> list[Any]:
                 # An earlier write may have been committed while there was still a quorum.
-                acknowledged = _acknowledged_since(ledger, restarted_at)
-                return [attempt for attempt in acknowledged if attempt.invoked > quorum_lost_at]
+                sent = [a for a in writer.ledger.acknowledged() if a.invoked > quorum_lost_at]
+                return [attempt for attempt in sent if (attempt.settled or 0.0) > restarted_at]
 
             try:
                 first = eventually(
@@ -313,7 +299,7 @@ def _lose_quorum(measurement: LossMeasurement, action: str) -> None:
             remedy="check how long etcd takes to start, and --election-timeout",
         )
 
-    measurement.compare(ledger, store, f"the quorum was lost ({fault})", name)
+    measurement.compare(writer, f"the quorum was lost ({fault})", name)
 
 
 def _judge_no_acknowledgement(
@@ -377,69 +363,46 @@ def election(loss_measurement: LossMeasurement) -> None:
     with slow.judged(judge) as outer:
         judge.passed("the network between members", outer.report.effect)
         spec = {"component": "etcd", "which": "leader"}
-        killed = loss_measurement.experiment(
-            "leader-dies", "kill", members=spec, blastRadius="50%", within=outer
-        )
-        before = members.look(loss_measurement.cluster.etcd)
-        with killed.judged(judge) as live:
-            [target] = live.report.targets
-            survivors = [
-                member
-                for member in range(len(loss_measurement.cluster.etcd))
-                if member != target.member
-            ]
+        killed = loss_measurement.experiment("leader-dies", "kill", members=spec, blastRadius="50%")
+        etcd = loss_measurement.cluster.etcd
+        before = members.look(etcd)
+        with killed.judged(judge):
+            [target] = killed.report.targets
+            survivors = [member for member in range(len(etcd)) if member != target.member]
             old_leader = before[target.member].status
             # The old leader, still reported by the others, would look like a new one.
             if old_leader is None:
                 raise Inconclusive(f"{target} did not report its member ID before it was killed")
 
-            began, ended = live.report.injected
-            lo, hi = _await_election(
-                loss_measurement.cluster, survivors, old_leader.member, began, ended, 3 * goal
+            def has_new_leader() -> bool:
+                try:
+                    leaders = {etcd.status(member).leader for member in survivors}
+                except K8shaError:
+                    return False
+
+                # A member that knows no leader reports the ID 0.
+                return len(leaders) == 1 and not leaders & {"0", old_leader.member}
+
+            elected = time_until(
+                has_new_leader,
+                killed.report.injected,
+                goal="etcd has a new leader",
+                limit=3 * goal,
+                interval=_POLL_INTERVAL,
             )
 
-    if hi is None:
-        observation = f"etcd had no leader {lo:.1f} s after {target} was killed"
-    else:
-        observation = (
-            f"{target} was killed; a majority knew the new leader after {lo:.2f} to {hi:.2f} s"
-        )
+    observation = f"etcd had no leader {elected.lo:.1f} s after {target} was killed"
+    if elected.hi is not None:
+        bounds = f"{elected.lo:.2f} to {elected.hi:.2f} s"
+        observation = f"{target} was killed; a majority knew the new leader after {bounds}"
 
     fault = f"the leader of etcd is killed, {2000 * LATENCY:.0f} ms between members"
-    duration = Interval(lo, math.inf if hi is None else max(lo, hi))
     rule = f"etcd has a leader again within {goal:g} s, with a round trip of {2000 * LATENCY:.0f} ms between members"
     remedy = "--election-timeout about ten round trips, --heartbeat-interval about one (etcd's tuning guide)"
-    MeasuredDuration(
-        Subject(_ETCD), fault, duration, "election", goal, "etcd without a leader"
-    ).judge(judge, seen=observation, rule=rule, remedy=remedy)
-
-
-def _await_election(
-    cluster: Cluster,
-    survivors: list[int],
-    old_leader: str,
-    began: float,
-    ended: float,
-    timeout: float,
-) -> tuple[float, float | None]:
-    """Returns the lower and upper bound, in seconds, of the time until the survivors agreed on a leader other than
-    ``old_leader``. The upper bound is None if they never did."""
-    lo = 0.0
-    deadline = clock.Deadline(timeout)
-    while not deadline.passed:
-        requested = clock.now()
-        try:
-            leaders = {cluster.etcd.status(member).leader for member in survivors}
-        except K8shaError:
-            leaders = set()
-
-        # A member that knows no leader reports the ID 0.
-        if len(leaders) == 1 and not leaders & {"0", old_leader}:
-            return lo, clock.now() - began
-
-        lo = max(0.0, requested - ended)
-        clock.pause(_POLL_INTERVAL)
-    return lo, None
+    duration = MeasuredDuration.until(
+        elected, _ETCD, fault, "election", goal, "etcd without a leader"
+    )
+    duration.judge(judge, seen=observation, rule=rule, remedy=remedy)
 
 
 def _can_lose_member(measurement: LossMeasurement) -> bool:
@@ -452,7 +415,3 @@ def _can_lose_member(measurement: LossMeasurement) -> bool:
 
     measurement.judge.add([replace(quorum, seen=f"{quorum.seen}: no member was stopped")])
     return False
-
-
-def _acknowledged_since(ledger: Ledger, since: float) -> list[Any]:
-    return [attempt for attempt in ledger.acknowledged() if (attempt.settled or 0.0) > since]

@@ -11,53 +11,38 @@ import pytest
 
 from pytest_k8sha.checks.availability.control_plane import control_plane_loss, loss_measurement
 from pytest_k8sha.checks.availability.control_plane.loss_measurement import LossMeasurement
-from pytest_k8sha.core.errors import WaitTimeout
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.experiments.faults.experiment import NotRecovered
+from pytest_k8sha.experiments.faults.trial import trial
 from pytest_k8sha.experiments.probes.availability import availability
-from pytest_k8sha.experiments.probes.outage import Fault, Outage
 from pytest_k8sha.experiments.probes.sample import RequestOutcome, Sample
+from pytest_k8sha.experiments.probes.source import Source
 from pytest_k8sha.experiments.writes.data_loss import ledger as ledgers
+from pytest_k8sha.experiments.writes.data_loss.writer import LedgerWriter
 from pytest_k8sha.experiments.writes.data_loss.writes import Attempt
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
 
-class Halved:
+def halved(until: float) -> Source:
     """A probe of a load balancer that has no health checks: each second request goes to the lost member."""
-
-    def __init__(self, until: float) -> None:
-        self.faults: list[Fault] = []
-        self._until = until
-
-    def await_recovery(self, timeout: float) -> None:
-        raise WaitTimeout("it answers steadily", waited=timeout, attempts=9, last="refused")
-
-    def outage(self) -> Outage:
-        failing = [
-            k % 2 == 1 and 1 < k / 10 < self._until for k in range(int(self._until * 10) + 1)
-        ]
-        samples = [
-            Sample(
-                k,
-                k / 10,
-                k / 10,
-                k / 10 + 0.01,
-                RequestOutcome.REFUSED if fails else RequestOutcome.OK,
-            )
-            for k, fails in enumerate(failing)
-        ]
-        return Outage(samples, self.faults)
+    samples = []
+    for k in range(int(until * 10) + 1):
+        fails = k % 2 == 1 and 1 < k / 10 < until
+        outcome = RequestOutcome.REFUSED if fails else RequestOutcome.OK
+        samples.append(Sample(k, k / 10, k / 10, k / 10 + 0.01, outcome))
+    return Source("the API", samples.copy, rate=10, timeout=1)
 
 
+@pytest.mark.usefixtures("fake_clock")
 @pytest.mark.parametrize(
     ("until", "verdict"), [(16.0, Verdict.FAILED), (6.0, Verdict.INCONCLUSIVE)]
 )
 def test_a_loss_that_is_never_made_up_for_is_reported(until: float, verdict: Verdict) -> None:
     """No outage lasts a second, and requests fail for longer than the goal allows; what was seen for less is open."""
-    judge, probe = Judge(), Halved(until)
+    judge, probe = Judge(), halved(until)
     report = SimpleNamespace(
         injected=(1.0, 1.1),
         origin=0.0,
@@ -72,12 +57,15 @@ def test_a_loss_that_is_never_made_up_for_is_reported(until: float, verdict: Ver
         running=lambda: nullcontext(live),
     )
     bench = LossMeasurement(Any, judge, "shop", {"api": 10.0}, Any, Path())  # type: ignore[arg-type]
-    with bench.lost("api", probe, experiment):  # type: ignore[arg-type]
-        pass
+    with trial() as run:
+        run.add(probe)
+        with bench.lost("api", run, experiment):
+            pass
     assert probe.outage().longest.hi < 1
     assert judge.conclude()[0] is verdict
 
 
+@pytest.mark.usefixtures("fake_clock")
 @pytest.mark.parametrize(
     ("goal", "error"), [(10.0, None), (1.0, None), (10.0, NotRecovered("it never came back"))]
 )
@@ -87,25 +75,20 @@ def test_requests_are_judged_however_a_loss_ends(
     """The API never answers again, and a member may not come back either: the probe and the ledger are judged all the
     same, and the error is raised then. A goal of a second can be given."""
 
-    class Down:
-        def await_recovery(self, timeout: float) -> None:
-            raise WaitTimeout("it answers", waited=timeout, attempts=9, last="refused")
-
+    class Down(Source):
         def judge(self, judge: Judge, subject: str, **_: str) -> None:
             judge.failed(subject, seen="down to the end")
 
     @contextmanager
     def probe(_: object, **options: Any) -> Iterator[Down]:
         availability("http://127.0.0.1:1/", **options)  # refuses what it could not judge
-        yield Down()
+        yield Down("the API", list, rate=10, timeout=1)
 
     monkeypatch.setattr(loss_measurement, "apiwrite", lambda *_, **__: None)
     monkeypatch.setattr(
         loss_measurement, "ConfigMapStore", lambda *_, **__: SimpleNamespace(read=list)
     )
-    monkeypatch.setattr(
-        "pytest_k8sha.experiments.probes.measurement.LedgerWriter", lambda *_, **__: nullcontext()
-    )
+    monkeypatch.setattr(LedgerWriter, "_work", lambda _: None)
     judge, cluster = Judge(), SimpleNamespace(client=None)
     bench = LossMeasurement(cluster, judge, "shop", {"api": goal}, probe, tmp_path)  # type: ignore[arg-type]
     with pytest.raises(NotRecovered) if error else nullcontext(), bench.watched("api", "API"):
