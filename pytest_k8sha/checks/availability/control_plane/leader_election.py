@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-import math
 from collections.abc import Iterable, Mapping
 from contextlib import ExitStack, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -19,10 +18,11 @@ from pytest_k8sha.core.kubernetes.leases import age
 from pytest_k8sha.core.kubernetes.objects import labels_of
 from pytest_k8sha.core.kubernetes.owners import is_mirror_pod
 from pytest_k8sha.core.model import ObjectRef, nonce
-from pytest_k8sha.core.wait import eventually, wait_at_most
+from pytest_k8sha.core.wait import eventually, parallel_map, wait_at_most
 from pytest_k8sha.experiments.faults.engines.control_plane import DONE, MembersEngine
 from pytest_k8sha.experiments.faults.experiment import Experiment
 from pytest_k8sha.experiments.faults.spec import experiment_spec
+from pytest_k8sha.experiments.faults.trial import time_until
 from pytest_k8sha.experiments.probes.cluster_health import (
     canary,
     control_plane,
@@ -30,7 +30,7 @@ from pytest_k8sha.experiments.probes.cluster_health import (
     managed_control_plane,
 )
 from pytest_k8sha.experiments.probes.cluster_health.leader_leases import judge_leaders
-from pytest_k8sha.experiments.probes.interval import Interval
+from pytest_k8sha.experiments.probes.cluster_health.transition import ObservedTransition
 from pytest_k8sha.experiments.probes.measured_duration import MeasuredDuration
 from pytest_k8sha.models.nodes import node_roles
 
@@ -62,7 +62,7 @@ class LeaderChange:
     control plane member that runs the holder. ``allowed`` is the time limit in seconds.
 
     ``action`` happened between the two monotonic times in ``ended``. The instance ``after`` took
-    over between ``lo`` and ``hi`` seconds later; it is empty if none did.
+    over at the time ``takeover``; it is empty if none did.
     """
 
     name: str
@@ -72,8 +72,7 @@ class LeaderChange:
     action: str = "kill"
     ended: tuple[float, float] = (0.0, 0.0)
     after: str = ""
-    lo: float = 0.0
-    hi: float = 0.0
+    takeover: ObservedTransition = field(default_factory=ObservedTransition)
 
 
 class _Leader(MembersEngine):
@@ -361,7 +360,6 @@ def kill_leaders(
     placed = canary.placed(cluster, namespace, nonce("before"))
     judge.control(bool(placed), "a Deployment gets its pod before the fault")
     with ExitStack() as stack:
-        first: Experiment | None = None
         for leader in leaders:
             members = {
                 "component": SERVER if leader.action == "cut" else leader.name,
@@ -374,12 +372,11 @@ def kill_leaders(
                 blastRadius="50%",
                 accept=["foreign"],
             )
-            experiment = Experiment(cluster, manifest, _Leader(cluster, leader), within=first)
+            experiment = Experiment(cluster, manifest, _Leader(cluster, leader))
             stack.enter_context(experiment.running())
             leader.ended = experiment.report.injected
-            first = first or experiment
 
-        _await_successors(cluster, leaders)
+        parallel_map(partial(_await_successor, cluster), leaders, workers=len(leaders))
         for leader in leaders:
             _judge_takeover(judge, leader)
 
@@ -390,47 +387,37 @@ def kill_leaders(
             _judge_scheduling(cluster, judge, namespace, f"first pod after leaders were {faults}")
 
 
-def _await_successors(cluster: Cluster, leaders: list[LeaderChange]) -> None:
-    """Polls the Leases until each has a new holder. A failed read widens the error bar."""
+def _await_successor(cluster: Cluster, leader: LeaderChange) -> None:
+    """Polls the Lease until it has a new holder."""
 
-    def all_replaced() -> bool:
-        for leader in [leader for leader in leaders if not leader.after]:
-            requested = clock.now()
-            try:
-                holder = _holder(control_plane.leader_leases(cluster)[leader.name])
-            except RequestError:
-                continue
+    def is_replaced() -> bool | None:
+        try:
+            holder = _holder(control_plane.leader_leases(cluster)[leader.name])
+        except RequestError:
+            return None
 
-            fault_began, fault_ended = leader.ended
-            if holder and holder != leader.before:
-                leader.after = holder
-                leader.hi = clock.now() - fault_began
-            else:
-                leader.lo = max(0.0, requested - fault_ended)
+        if holder != leader.before:
+            leader.after = holder
+        return bool(leader.after)
 
-        return all(leader.after for leader in leaders)
-
-    timeout = max(leader.allowed for leader in leaders) + _WAIT_MARGIN
-    wait_at_most(
-        all_replaced,
-        goal="other instances take over",
-        timeout=timeout,
-        interval=_POLL_INTERVAL,
-        growth=1.0,
-    )
+    goal = f"another {leader.name} takes over"
+    limit = leader.allowed + _WAIT_MARGIN
+    leader.takeover = time_until(is_replaced, leader.ended, goal=goal, limit=limit)
 
 
 def _judge_takeover(judge: Judge, leader: LeaderChange) -> None:
     fault = FAULT_DESCRIPTIONS[leader.action]
-    outcome = f"and no other instance took over within {leader.lo:.1f} s"
+    outcome = f"and no other instance took over within {leader.takeover.lo:.1f} s"
     if leader.after:
-        outcome = f"{leader.after} took over after {leader.lo:.1f} to {leader.hi:.1f} s"
+        outcome = f"{leader.after} took over {leader.takeover}"
 
-    duration = Interval(leader.lo, max(leader.lo, leader.hi) if leader.after else math.inf)
-    subject = Subject(ObjectRef.for_name(leader.name))
+    subject = ObjectRef.for_name(leader.name)
     measure = f"{leader.name} {fault}, and replaced after"
     event = f"the leading {leader.name} is {fault}"
-    MeasuredDuration(subject, event, duration, "takeover", leader.allowed, measure).judge(
+    duration = MeasuredDuration.until(
+        leader.takeover, subject, event, "takeover", leader.allowed, measure
+    )
+    duration.judge(
         judge,
         seen=f"{leader.before} was {fault}, {outcome}",
         rule=f"another instance takes over within {leader.allowed:.0f} s",
