@@ -23,12 +23,12 @@ from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.wait import at_once, eventually
 from pytest_k8sha.experiments.failover.mechanisms.commands import perform
 from pytest_k8sha.experiments.faults.lock import ClusterLock
+from pytest_k8sha.experiments.faults.trial import trial
 from pytest_k8sha.experiments.federation.api_balancers import BalancerPlan, systems_by_name
 from pytest_k8sha.experiments.probes import thresholds
 from pytest_k8sha.experiments.probes.api import apiread
 from pytest_k8sha.experiments.probes.cluster_health.control_plane import SERVER_NAME
 from pytest_k8sha.experiments.probes.interval import Interval, worst
-from pytest_k8sha.experiments.probes.measurement import Measurement
 from pytest_k8sha.experiments.probes.outage import Fault
 
 if TYPE_CHECKING:
@@ -326,28 +326,21 @@ def check_move(
 
     # The probe succeeds only if the address leads to this cluster, so the hosts of another one are never touched.
     target = apiread(cluster, url=hosts.plan.url, server_name=SERVER_NAME)
-    with (
-        ClusterLock(cluster, "virtual-address", 4 * TIMEOUT + 3 * limit),
-        Measurement() as measurement,
-    ):
-        probe = measurement.add_probe(
-            availability(target, rate=RATE, timeout=min(REQUEST_TIMEOUT, limit))
-        )
+    with ClusterLock(cluster, "virtual-address", 4 * TIMEOUT + 3 * limit), trial() as run:
+        probe = run.add_probe(availability(target, rate=RATE, timeout=min(REQUEST_TIMEOUT, limit)))
         with hosts.watching() as readings:
             if readings[0].holders != (holder,):
                 raise Inconclusive("the address moved before the proxy was stopped")
 
             with hosts.without_proxy(cluster, holder) as fault:
-                measurement.mark(fault)
-                measurement.await_recovery(limit + MARGIN)
+                run.mark(fault)
+                run.await_steady(limit + MARGIN)
                 stopped = hosts.read()
                 outage = probe.outage()
 
-            restart = measurement.mark(
-                Fault(f"the proxy on {holder} is back", clock.now(), clock.now())
-            )
+            restart = run.mark(Fault(f"the proxy on {holder} is back", clock.now(), clock.now()))
             clock.pause(limit)
-            measurement.await_recovery(limit + MARGIN)
+            run.await_steady(limit + MARGIN)
 
     subject = ObjectRef.for_name(f"API at {hosts.plan.address} after its proxy was stopped")
     if holder in stopped.holders:
