@@ -14,9 +14,9 @@ from pytest_k8sha.core.kubernetes.default_classes import is_default_class
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME
 from pytest_k8sha.core.model import ObjectRef, nonce
-from pytest_k8sha.core.wait import parallel_map, wait_at_most
+from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.experiments import tenant_pods
-from pytest_k8sha.experiments.probes.cluster_health.transition import ObservedTransition
+from pytest_k8sha.experiments.faults.trial import time_until
 from pytest_k8sha.experiments.probes.measured_duration import MeasuredDuration
 from pytest_k8sha.experiments.writes.data_loss.volume_store import pod_with_volume
 
@@ -24,11 +24,9 @@ if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge
+    from pytest_k8sha.experiments.probes.cluster_health.transition import ObservedTransition
     from pytest_k8sha.experiments.probes.traffic_thresholds import Thresholds, TrialThreshold
 
-
-_WAIT_MARGIN = 10.0
-"""Seconds beyond the time limit for a busy machine to make its final poll."""
 
 _POLL_INTERVAL = 0.1
 
@@ -167,20 +165,11 @@ def _await_bound(cluster: Cluster, claim: Object, within: float) -> ObservedTran
     """Returns the time until the claim was bound, in seconds from now."""
     claims = cluster.resource("v1", "PersistentVolumeClaim")
     meta = claim["metadata"]
-    started_at = clock.now()
-    bound = ObservedTransition()
 
-    def poll() -> bool:
-        requested = clock.now() - started_at
+    def is_bound() -> bool:
         status = claims.get(meta["name"], meta["namespace"]).get("status") or {}
-        bound.look(
-            so=status.get("phase") == "Bound", asked=requested, answered=clock.now() - started_at
-        )
-        # A verdict needs one read after the time limit.
-        return bound.hi is not None or requested > within
+        return status.get("phase") == "Bound"
 
+    now = clock.now()
     goal = f"claim {meta['name']} is bound"
-    wait_at_most(
-        poll, goal=goal, timeout=within + _WAIT_MARGIN, interval=_POLL_INTERVAL, growth=1.0
-    )
-    return bound
+    return time_until(is_bound, (now, now), goal=goal, limit=within, interval=_POLL_INTERVAL)
