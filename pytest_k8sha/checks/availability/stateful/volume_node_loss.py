@@ -19,7 +19,7 @@ from pytest_k8sha.checks.availability import control_sets
 from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.catalogue.declaration import Cause, check
-from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated, WaitTimeout
+from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.kubernetes import node_affinity, taints
 from pytest_k8sha.core.kubernetes.conditions import is_ready
@@ -28,15 +28,15 @@ from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.kubernetes.storage import NO_PROVISIONER
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.reason_code import skip_code
-from pytest_k8sha.core.wait import eventually, wait_at_most
 from pytest_k8sha.experiments.faults import out_of_service
 from pytest_k8sha.experiments.faults.faults import node_fault
+from pytest_k8sha.experiments.faults.trial import Trial, trial
 from pytest_k8sha.experiments.probes import thresholds
 from pytest_k8sha.experiments.probes.cluster_health import failure_domains
-from pytest_k8sha.experiments.probes.measurement import Measurement, read_back
 from pytest_k8sha.experiments.probes.outage import Fault, Outage, span
-from pytest_k8sha.experiments.writes.data_loss.ledger import Ledger
+from pytest_k8sha.experiments.probes.source import Source
 from pytest_k8sha.experiments.writes.data_loss.volume_store import VolumeStore, volume_store
+from pytest_k8sha.experiments.writes.data_loss.writer import writing
 from pytest_k8sha.models.scheduler.volumes import affinity_of
 from pytest_k8sha.models.workloads.inventory import is_judged
 
@@ -50,6 +50,8 @@ if TYPE_CHECKING:
 
 RATE = 5.0
 """Writes per second to each volume."""
+
+WRITE_TIMEOUT = 5.0
 
 BASELINE = 10.0
 """Seconds of writes before the fault."""
@@ -169,14 +171,12 @@ def lose_node(
     """Tests a new volume of each class, in the run's ``namespace``. All share one loss of a node, and each must accept
     writes again within ``limit`` seconds."""
     node, other_nodes = _choose_node(cluster)
-    with Measurement() as measurement:
+    with trial() as run:
         cases = []
         for name in classes:
             ref = ObjectRef("StorageClass", name, api_version=_STORAGE)
             try:
-                case = _start(
-                    cluster, judge, measurement, (namespace, name, node), other_nodes, folder
-                )
+                case = _start(cluster, judge, run, (namespace, name, node), other_nodes, folder)
                 if case:
                     cases.append(case)
             except NotEvaluated as error:
@@ -186,7 +186,7 @@ def lose_node(
 
         if cases:
             clock.pause(BASELINE)
-            _run(cluster, judge, cases, node, limit)
+            _run(cluster, judge, run, cases, node, limit)
 
 
 def _choose_node(cluster: Cluster) -> tuple[str, list[Object]]:
@@ -216,7 +216,7 @@ def can_mount(volume: Object, node: Object) -> bool:
 def _start(
     cluster: Cluster,
     judge: Judge,
-    measurement: Measurement,
+    run: Trial[str],
     where: tuple[str, str, str],
     other_nodes: list[Object],
     folder: Path,
@@ -229,7 +229,7 @@ def _start(
         raise NotEvaluated("it has no provisioner, so the trial cannot get a volume of its own")
 
     with ExitStack() as stack:
-        store = stack.enter_context(volume_store(cluster, *where))
+        store = stack.enter_context(volume_store(cluster, *where, WRITE_TIMEOUT))
         volume = cluster.resource("v1", "PersistentVolume").get(store.claim()["spec"]["volumeName"])
         if not any(can_mount(volume, other) for other in other_nodes):
             judge.failed(
@@ -243,38 +243,30 @@ def _start(
             )
             return None
 
-        ledger = Ledger.open(folder / f"{store.name}.jsonl")
-        writer = stack.enter_context(measurement.writing(ledger, store, rate=RATE, threads=1))
+        writer = stack.enter_context(writing(store, folder, rate=RATE, threads=1))
         try:
-            eventually(ledger.acknowledged, what="a write is acknowledged", timeout=60)
-        except WaitTimeout as error:
+            writer.await_history(1)
+        except Inconclusive as error:
             raise Inconclusive(
                 "a pod without root privileges cannot write to its volume"
             ) from error
-        # The volume works, so it and its writer are kept until the measurement ends.
-        measurement.enter_context(stack.pop_all())
+        # The volume works, so it and its writer are kept until the trial ends.
+        run.enter_context(stack.pop_all())
 
+    run.add(Source(str(store), writer.ledger.samples, rate=RATE, timeout=WRITE_TIMEOUT))
     return _Case(store, writer, name_of(volume))
 
 
-def _run(cluster: Cluster, judge: Judge, cases: list[_Case], node: str, limit: float) -> None:
+def _run(
+    cluster: Cluster, judge: Judge, run: Trial[str], cases: list[_Case], node: str, limit: float
+) -> None:
     """Powers off the node, waits until the volumes accept writes elsewhere, and judges each of them."""
     experiment = node_fault(
         cluster, "volume-node-loss", "stop", [node], prove_within=NOTICE_TIMEOUT
     )
-    with experiment.judged(judge), ExitStack() as stack:
-        fault = Fault(f"{node} is powered off", *experiment.report.injected)
+    with run.inject(f"{node} is powered off", experiment, judge) as fault, ExitStack() as stack:
         noticed = clock.now()
-
-        def have_recovered() -> bool:
-            return all(case.recovery(fault).bounded for case in cases)
-
-        def wait(seconds: float) -> None:
-            goal = "the volumes accept writes on another node"
-            timeout = max(seconds, 0.1)
-            wait_at_most(have_recovered, goal=goal, timeout=timeout, interval=0.5, growth=1.0)
-
-        wait(DETACH_WAIT)
+        run.await_steady(DETACH_WAIT)
         attachments = [
             attachment["spec"]
             for attachment in cluster.resource(_STORAGE, "VolumeAttachment").list()
@@ -293,7 +285,8 @@ def _run(cluster: Cluster, judge: Judge, cases: list[_Case], node: str, limit: f
             stack.enter_context(out_of_service.tainted(cluster, node))
             tainted_after = clock.now() - fault.start
 
-        wait(span(fault).hi + limit + _STEADY_MARGIN - clock.now())
+        run.await_steady(max(span(fault).hi + limit + _STEADY_MARGIN - clock.now(), 0.1))
+        run.halt()
         for case in cases:  # before the node is back, which could complete a lagging copy
             try:
                 steps = describe_steps(
@@ -353,7 +346,7 @@ def _judge(judge: Judge, case: _Case, fault: Fault, steps: str, limit: float) ->
         judge, subject, recovery, limit, remedy, name=str(store), about=store, outage=True
     )
     case.writer.stop()
-    loss = case.writer.ledger.compare(read_back(store), inject=span(fault))
+    loss = case.writer.compare(inject=span(fault))
     judge.measure(f"{store}: writes lost", len(loss.lost), "writes")
     observation = str(loss)
     if loss.lost:
