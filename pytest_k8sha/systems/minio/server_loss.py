@@ -14,7 +14,7 @@ from pytest_k8sha.checks.availability.stateful.store_server_loss import (
     ServerLossTrial,
 )
 from pytest_k8sha.experiments.faults.lock import ClusterLock
-from pytest_k8sha.experiments.writes.data_loss.ledger import Ledger
+from pytest_k8sha.experiments.writes.data_loss.writer import new_ledger
 from pytest_k8sha.extension import Cause, Inconclusive, K8shaError, NotEvaluated, check
 from pytest_k8sha.systems.minio.bucket import temporary_bucket
 from pytest_k8sha.systems.minio.discovery import Minio, discover
@@ -147,10 +147,9 @@ def _run_experiment(minio: Minio, judge: Judge, limit: float, folder: Path) -> l
             reason = f"no Service leads to its API, so all requests went to {survivor}"
             judge.skipped(f"{minio}: Service", reason, about=minio)
 
-        ledger = Ledger.open(folder / f"{bucket.name}.jsonl")
-        experiment = ServerLossTrial(bucket, ledger, judge, limit, REMEDIES)
         victims = [(minio.pods[server], minio.container(server)) for server in layout.victims()]
-        experiment.run(minio.cluster, victims)
+        with new_ledger(folder) as ledger:
+            ServerLossTrial(bucket, ledger, judge, limit, REMEDIES).run(minio.cluster, victims)
     return []
 
 

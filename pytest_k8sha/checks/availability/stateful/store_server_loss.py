@@ -18,14 +18,14 @@ from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.kubernetes.objects import name_of
-from pytest_k8sha.core.wait import wait_at_most
 from pytest_k8sha.experiments.faults.stopped_containers import stopped
 from pytest_k8sha.experiments.probes import thresholds
-from pytest_k8sha.experiments.probes.measurement import Measurement
-from pytest_k8sha.experiments.probes.outage import Fault, Outage
+from pytest_k8sha.experiments.probes.outage import Fault
 from pytest_k8sha.experiments.probes.polling import Poller
 from pytest_k8sha.experiments.probes.sample import RequestOutcome, Sample
-from pytest_k8sha.experiments.writes.data_loss.writer import Writer
+from pytest_k8sha.experiments.probes.source import Source
+from pytest_k8sha.experiments.traffic.driver import TrafficDriver
+from pytest_k8sha.experiments.writes.data_loss.writer import LedgerWriter, Writer
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
@@ -118,15 +118,17 @@ class ServerLossTrial:
         self._limit = limit
         self._remedies = remedies
         self._reader = LedgerReader(ledger, store.get, RATE)
-        self._samples = {"writes": ledger.samples, "reads": self._reader.samples.copy}
+        self._writer = LedgerWriter(ledger, store, rate=RATE, threads=4)
+        self._sources = {
+            "writes": Source("writes", ledger.samples, rate=RATE, timeout=REQUEST_TIMEOUT),
+            "reads": Source("reads", self._reader.samples.copy, rate=RATE, timeout=REQUEST_TIMEOUT),
+        }
 
     def run(self, cluster: ConnectedCluster, victims: Sequence[tuple[Object, Object]]) -> None:
         """Runs the experiment. ``victims`` are one or two pods, each with the container of its server."""
         lost: list[Object] = []
-        with Measurement() as measurement:
-            measurement.add_ledger(self._ledger, self._store, rate=RATE, threads=4)
-            measurement.enter_context(self._reader)
-            if not self._await_success(Fault("the start", clock.now(), clock.now()), self._samples):
+        with self._writer, self._reader:
+            if not self._await_success(Fault("the start", clock.now()), self._sources):
                 raise Inconclusive(
                     "requests fail without a fault; check the Service and its NetworkPolicies"
                 )
@@ -152,8 +154,8 @@ class ServerLossTrial:
             )
             self._judge_restart()
 
-        for operation, samples in self._samples.items():
-            outage = Outage(samples()).longest
+        for operation, source in self._sources.items():
+            outage = source.outage().longest
             if outage.bounded:
                 name = f"{self._store}: longest time without {operation}"
                 self._judge.measure(name, outage.hi, "s", outage.lo, outage.hi, outage=True)
@@ -169,7 +171,7 @@ class ServerLossTrial:
     def _judge_loss(self, fault: Fault, lost: list[str]) -> bool:
         """Checks writes, reads and objects without these pods. Returns whether all required requests succeed."""
         phase = PHASES[len(lost) - 1]
-        margins = {operation: self._store.margin(lost, operation) for operation in self._samples}
+        margins = {operation: self._store.margin(lost, operation) for operation in self._sources}
         with_quorum = [operation for operation, (has_quorum, _) in margins.items() if has_quorum]
         self._await_success(fault, with_quorum)
 
@@ -203,8 +205,8 @@ class ServerLossTrial:
 
     def _judge_restart(self) -> None:
         ready = Fault("the restart", clock.now(), clock.now())
-        self._await_success(ready, self._samples)
-        for operation in self._samples:
+        self._await_success(ready, self._sources)
+        for operation in self._sources:
             subject = Subject(f"{self._store}: {operation}, after the restart", self._store)
             if not self._has_recovered(subject, ready, operation):
                 observation = (
@@ -217,7 +219,7 @@ class ServerLossTrial:
 
     def _has_recovered(self, subject: str, fault: Fault, operation: str) -> bool:
         """Returns whether requests succeed again, and if so compares the time that this took with the limit."""
-        recovery = Outage(self._samples[operation]()).recovery_of(fault)
+        recovery = self._sources[operation].outage().recovery_of(fault)
         if recovery.bounded:
             thresholds.within(self._judge, subject, recovery, self._limit, self._remedies.routing)
         else:
@@ -226,17 +228,8 @@ class ServerLossTrial:
 
     def _await_success(self, fault: Fault, operations: Collection[str]) -> bool:
         """Waits until the operations succeed again after the fault. Returns whether they did."""
-
-        def is_steady() -> bool:
-            return all(
-                Outage(self._samples[operation]()).recovery_of(fault).bounded
-                for operation in operations
-            )
-
-        timeout = self._limit + REQUEST_TIMEOUT
-        return wait_at_most(
-            is_steady, goal="requests succeed", timeout=timeout, interval=0.5, growth=1.0
-        )
+        traffic = TrafficDriver(self._sources[operation] for operation in operations)
+        return not traffic.await_steady(self._limit + REQUEST_TIMEOUT, since=fault.start)
 
     def _judge_objects(self, phase: str) -> None:
         """Compares the hash of each acknowledged object."""
