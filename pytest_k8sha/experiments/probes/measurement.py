@@ -1,43 +1,22 @@
-"""Runs probes and write ledgers around a fault.
-
-with Measurement() as measurement:
-    measurement.add_probe(availability(url))
-    measurement.add_ledger(Ledger.open(path), store, rate=10)
-    with measurement.during("the primary is killed", experiment.running()):
-        measurement.await_recovery(60)
-result = measurement.result()
-"""
+"""The drivers of traffic and of writes in one object, for the checks of other packages (`pytest_k8sha.extension`)."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from contextlib import AbstractContextManager, ExitStack, closing, contextmanager
+from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core import clock
-from pytest_k8sha.core.errors import K8shaError, WaitTimeout
-from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.experiments.probes.availability import Mark, Probe
+from pytest_k8sha.core.errors import WaitTimeout
 from pytest_k8sha.experiments.probes.interval import Interval, worst
-from pytest_k8sha.experiments.probes.outage import Fault, Outage, span
+from pytest_k8sha.experiments.probes.outage import Outage, span
+from pytest_k8sha.experiments.traffic.driver import TrafficDriver
 from pytest_k8sha.experiments.writes.data_loss.writer import LedgerWriter, Writer
 
 if TYPE_CHECKING:
-    from pytest_k8sha.experiments.faults.experiment import Experiment
+    from pytest_k8sha.experiments.probes.availability import Probe
     from pytest_k8sha.experiments.writes.data_loss.ledger import Ledger
     from pytest_k8sha.experiments.writes.data_loss.loss import Loss
-    from pytest_k8sha.experiments.writes.data_loss.writes import Record
-
-MIN_RECOVERY_WAIT = 10.0
-"""The minimum seconds that `Measurement.await_steady` waits for each probe. A target that stays down must not use up
-the time of the others, which may just have lost requests."""
-
-MAX_RECOVERY_ROUNDS = 4
-"""The maximum number of passes over all probes until they are steady at the same time."""
-
-READ_TIMEOUT = 30.0
-"""Seconds to retry reading a store that may still be recovering."""
 
 
 @dataclass(frozen=True)
@@ -59,7 +38,7 @@ class MeasurementResult:
         return worst(recoveries) if recoveries else None
 
 
-class Measurement(ExitStack):
+class Measurement(TrafficDriver):
     """The probes and write ledgers that observe the same faults.
 
     A measurement is an ``ExitStack``: everything that was added stops at the end of the ``with`` block, in reverse
@@ -76,15 +55,8 @@ class Measurement(ExitStack):
     """
 
     def __init__(self, probes: Iterable[Probe] = ()) -> None:
-        super().__init__()
-        self.probes = list(probes)
+        super().__init__(probes)
         self.writers: list[LedgerWriter] = []
-        self.faults: list[Fault] = []
-
-    def add_probe(self, probe: AbstractContextManager[Probe]) -> Probe:
-        """Starts a probe and returns it. Raises as entering a `Probe` does; the probe is then not added."""
-        self.probes.append(self.enter_context(probe))
-        return self.probes[-1]
 
     def add_ledger(
         self, ledger: Ledger, store: Writer, *, rate: float, threads: int = 8
@@ -104,36 +76,6 @@ class Measurement(ExitStack):
             self.writers.append(writer)
             yield writer
 
-    def await_baseline(self) -> None:
-        """Measures each probe's errors before the first fault (see `Probe.await_baseline`)."""
-        for probe in self.probes:
-            probe.await_baseline()
-
-    def mark(self, fault: Fault) -> Fault:
-        """Adds a fault to the timeline of every probe, and returns it. Later changes to its times apply to all."""
-        self.faults.append(fault)
-        for probe in self.probes:
-            probe.faults.append(fault)
-        return fault
-
-    @contextmanager
-    def fault(self, name: str) -> Iterator[Mark]:
-        """Marks the block as a fault on every probe (see `Probe.fault`)."""
-        with Mark(self.mark(Fault(name, clock.now()))) as mark:
-            yield mark
-
-    @contextmanager
-    def during(
-        self, name: str, experiment: AbstractContextManager[Experiment]
-    ) -> Iterator[Experiment]:
-        """Runs an experiment during the block, and marks when it was injected and when it was undone.
-
-        ``experiment`` is the result of `Experiment.running` or `Experiment.judged`.
-        """
-        with self.fault(name) as mark, experiment as running:
-            mark.injected(*running.report.injected)
-            yield running
-
     def await_recovery(self, timeout: float) -> list[WaitTimeout]:
         """Waits up to ``timeout`` seconds for each probe in turn to recover from its last fault.
 
@@ -147,33 +89,9 @@ class Measurement(ExitStack):
                 timeouts.append(error)
         return timeouts
 
-    def await_steady(self, timeout: float) -> None:
-        """Waits up to ``timeout`` seconds until all probes have recovered at the same time. Starts over if one loses a
-        request meanwhile."""
-        pending = self.probes
-        for _ in range(MAX_RECOVERY_ROUNDS):
-            deadline = clock.Deadline(timeout)
-            steady = []
-            for probe in pending:
-                try:
-                    probe.await_recovery(max(deadline.left, min(timeout, MIN_RECOVERY_WAIT)))
-                except K8shaError:
-                    continue  # it is down, as its samples show
-                steady.append(probe)
-
-            # A probe that recovered early may have lost a request while the others were awaited.
-            if all(
-                probe.outage().recovery_of(probe.faults[-1]).bounded
-                for probe in steady
-                if probe.faults
-            ):
-                return
-            pending = steady
-
     def halt(self) -> None:
         """Stops all probes and writers at once, without waiting for requests in flight. Later errors do not count."""
-        for probe in self.probes:
-            probe.halt()
+        super().halt()
         for writer in self.writers:
             writer.halt()
 
@@ -186,15 +104,5 @@ class Measurement(ExitStack):
         return MeasurementResult(
             [probe.outage() for probe in self.probes],
             [writer.outage(self.faults) for writer in self.writers],
-            [
-                writer.ledger.compare(read_back(writer.store), inject=injection)
-                for writer in self.writers
-            ],
+            [writer.compare(inject=injection) for writer in self.writers],
         )
-
-
-def read_back(store: Writer) -> list[Record]:
-    """Returns the records of a store. Raises `WaitTimeout` if it cannot be read within `READ_TIMEOUT`."""
-    return eventually(
-        store.read, what="the ledger's store is read", accept=lambda _: True, timeout=READ_TIMEOUT
-    )

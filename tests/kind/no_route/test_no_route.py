@@ -7,6 +7,7 @@ from dataclasses import replace
 import pytest
 
 from pytest_k8sha.checks.availability.disruptions import pod_loss
+from pytest_k8sha.checks.availability.disruptions.services import judge_services, service_trial
 from pytest_k8sha.checks.availability.networking import (
     cluster_dns,
     ingress_controllers,
@@ -17,7 +18,6 @@ from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.experiments.probes.availability import availability
-from pytest_k8sha.experiments.probes.traffic import Traffic
 from pytest_k8sha.models.routes import service_frontends
 from tests.kind import serving_rig
 from tests.kind.serving_rig import format_findings, verdict
@@ -72,12 +72,12 @@ def test_an_outage_of_the_service_fails(cluster, shop, space):
     judge = Judge()
     no_pod = {"spec": {"selector": {"app": "none"}}}
 
-    with Traffic(cluster, service_frontends.fronts(shop), THRESHOLDS["delete"]) as traffic:
-        ((_, probe),) = traffic.probes
+    with service_trial(cluster, service_frontends.fronts(shop), THRESHOLDS["delete"]) as run:
+        ((_, probe),) = run.clients
         with probe.fault("no pod is selected"):
             cluster.resource("v1", "Service").patch("web", no_pod, space)
         await_more(probe, ok=False)
-    traffic.judge(judge)
+    judge_services(judge, run, THRESHOLDS["delete"])
 
     assert probe.target.relayed
     assert verdict(judge.findings) == "failed", format_findings(judge.findings)
@@ -91,16 +91,17 @@ def test_a_fault_on_the_node_of_the_tunnel_is_no_outage(cluster, shop, is_avoide
     avoid = [worker] if is_avoided else []
     frontends = service_frontends.fronts(shop)
 
-    with Traffic(cluster, frontends, THRESHOLDS["delete"], avoid=avoid) as traffic:
-        ((_, probe),) = traffic.probes
-        with traffic.fault("the kubelet is stopped"):
+    with service_trial(cluster, frontends, THRESHOLDS["delete"], avoid=avoid) as run:
+        ((_, probe),) = run.clients
+        with run.fault("the kubelet is stopped"):
             cluster.faults.stop_kubelet(worker)
             try:
                 await_more(probe, ok=is_avoided)
             finally:
                 cluster.faults.start_kubelet(worker)
             await_more(probe, ok=True)
-    traffic.judge(judge)
+        run.await_recovery()
+    judge_services(judge, run, THRESHOLDS["delete"])
 
     assert verdict(judge.findings) == expected, format_findings(judge.findings)
 
@@ -110,8 +111,8 @@ def test_a_network_policy_that_shuts_out_the_tunnel_is_no_outage(cluster, shop, 
     policy = {"metadata": {"name": "closed"}, "spec": {"podSelector": {}}}
     cluster.resource("networking.k8s.io/v1", "NetworkPolicy").create(policy, space)
 
-    with Traffic(cluster, frontends, THRESHOLDS["calm"]) as traffic:
-        assert [frontend for frontend, _ in traffic.open] == frontends
+    with service_trial(cluster, frontends, THRESHOLDS["calm"]) as run:
+        assert [frontend for frontend, _ in run.unreached] == frontends
 
 
 def test_an_ingress_controller_is_reached(cluster, shop, space):

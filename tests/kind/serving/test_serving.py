@@ -7,10 +7,10 @@ from functools import cache
 
 import pytest
 
+from pytest_k8sha.checks.availability.disruptions.services import judge_services, service_trial
 from pytest_k8sha.core.catalogue.declaration import Catalogue
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.verdicts.judge import Judge
-from pytest_k8sha.experiments.probes.traffic import Traffic
 from pytest_k8sha.models.routes.service_frontends import ServiceFrontend
 from pytest_k8sha.models.workloads.model import Workload
 from tests import detection
@@ -74,9 +74,9 @@ def test_a_front_that_was_never_up_is_inconclusive(stage: Stage) -> None:
         Workload({}), service, "", 80, "http", "/", entry=service["spec"]["ports"][0]
     )
     judge = Judge()
-    with Traffic(stage.cluster, [front], THRESHOLDS["delete"]) as traffic:
+    with service_trial(stage.cluster, [front], THRESHOLDS["delete"]) as run:
         pass
-    traffic.judge(judge)
+    judge_services(judge, run, THRESHOLDS["delete"])
     stage.cluster.delete_namespace(space, wait=False)
     assert verdict(judge.findings) == "inconclusive", format_findings(judge.findings)
     assert "never up" in format_findings(judge.findings)

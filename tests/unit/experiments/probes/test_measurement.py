@@ -11,6 +11,7 @@ import pytest
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, WaitTimeout
 from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.experiments.probes.availability import Probe
 from pytest_k8sha.experiments.probes.interval import Interval, worst
 from pytest_k8sha.experiments.probes.measurement import Measurement, MeasurementResult
 from pytest_k8sha.experiments.probes.outage import Fault, Outage
@@ -23,7 +24,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 
-class FakeProbe:
+class FakeProbe(Probe):
     def __init__(
         self, name: str, log: list[str], *, starts: bool = True, recovers: bool = True
     ) -> None:

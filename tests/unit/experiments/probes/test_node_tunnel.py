@@ -1,11 +1,12 @@
 """When requests take the tunnel to a node, and which of their failures count."""
 
 import socket
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from types import SimpleNamespace
 
 import pytest
 
+from pytest_k8sha.checks.availability.disruptions.services import require_admitted
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.experiments.probes import node_tunnel
@@ -13,7 +14,6 @@ from pytest_k8sha.experiments.probes.availability import availability
 from pytest_k8sha.experiments.probes.node_tunnel import TunnelMonitor, TunnelTarget, with_route
 from pytest_k8sha.experiments.probes.sample import RequestOutcome, Sample
 from pytest_k8sha.experiments.probes.target import Target
-from pytest_k8sha.experiments.probes.traffic import Traffic
 
 NODE_PORT = Target("http://127.0.0.2:30080/", headers={"Host": "shop"})
 NODE = {
@@ -127,7 +127,7 @@ def test_a_slow_tunnel_does_not_hide_the_timeouts_that_a_policy_may_cause(
     probe = availability(target)
     monkeypatch.setattr(probe, "_read_samples", lambda: [timed_out])
     cluster = SimpleNamespace(resource=lambda *_: SimpleNamespace(list=lambda _: policies))
-    frontend = SimpleNamespace(namespace="shop")
 
     assert [sample.outcome for sample in probe.samples()] == [RequestOutcome.MISSED]
-    assert Traffic(cluster, [], None)._may_be_denied(frontend, probe) == bool(policies)
+    with pytest.raises(Inconclusive) if policies else nullcontext():
+        require_admitted(cluster, "shop", probe)

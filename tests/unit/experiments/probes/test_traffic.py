@@ -2,17 +2,25 @@
 
 from __future__ import annotations
 
+from types import SimpleNamespace
+
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.checks.availability.disruptions import rolling_update, rollouts
+from pytest_k8sha.checks.availability.disruptions.services import (
+    fitting,
+    judge_services,
+    judge_unserved,
+    target,
+)
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.errors import UsageError, WaitTimeout
+from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.experiments.faults.trial import Trial
 from pytest_k8sha.experiments.probes import traffic_thresholds
 from pytest_k8sha.experiments.probes.cluster_health.state_recorder import (
     ClusterState,
@@ -21,16 +29,15 @@ from pytest_k8sha.experiments.probes.cluster_health.state_recorder import (
     serving,
     trouble,
 )
-from pytest_k8sha.experiments.probes.measurement import MIN_RECOVERY_WAIT
 from pytest_k8sha.experiments.probes.node_ports import (
     EXCLUDE_FROM_LOAD_BALANCERS,
     TOPOLOGY_MODE,
     entrance,
+    leads_to_all,
     node_port_service,
 )
 from pytest_k8sha.experiments.probes.outage import Fault, Outage
 from pytest_k8sha.experiments.probes.sample import RequestOutcome, Sample
-from pytest_k8sha.experiments.probes.traffic import Traffic, fitting, leads_to_all, target
 from pytest_k8sha.experiments.probes.traffic_thresholds import TrialThreshold
 from pytest_k8sha.models.routes import service_frontends
 from pytest_k8sha.models.routes.service_frontends import DEFAULT_RATE, ServiceFrontend
@@ -65,9 +72,15 @@ def frontends_of(manifest, readiness_probe=None):
     return service_frontends.fronts(inventory)
 
 
-def make_traffic(frontends=(), objective="", within=60.0):
-    threshold = TrialThreshold(objective, within, "given by the user")
-    return Traffic(Cluster.__new__(Cluster), list(frontends), threshold)
+def trial_of(frontends):
+    """Returns a trial whose probes have no objective of their own."""
+    run = Trial()
+    run.clients += [(frontend, SimpleNamespace(objective=None)) for frontend in frontends]
+    return run
+
+
+def threshold_of(objective):
+    return TrialThreshold(objective, 60.0, "given by the user")
 
 
 def samples(count, refused=()):
@@ -208,7 +221,7 @@ class TestLimitsOfAProbe:
         judge = Judge()
         judge.passed(frontend, "the other objectives were met")
 
-        make_traffic([frontend], objective).judge(judge)
+        judge_services(judge, trial_of([frontend]), threshold_of(objective))
 
         verdict, reason = judge.conclude()
         assert verdict is Verdict.INCONCLUSIVE
@@ -262,64 +275,9 @@ class TestLimitsOfAProbe:
         ]
         judge = Judge()
 
-        make_traffic(frontends, objective).judge_unasked(judge, list(workloads.values()))
+        judge_unserved(judge, trial_of(frontends), threshold_of(objective), workloads.values())
 
         assert [finding.verdict for finding in judge.findings] == verdicts
-
-
-class FlappingProbe:
-    """Loses a request after the first wait, and is steady from the second."""
-
-    faults = (Fault("a zone is lost", 0.0, 0.0),)
-
-    def __init__(self):
-        self.waits = 0
-
-    def await_recovery(self, _):
-        self.waits += 1
-
-    def outage(self):
-        requests = [Sample(0, 1.0, 1.0, 1.2, RequestOutcome.TIMEOUT)]
-        if self.waits > 1:
-            requests += [
-                Sample(k, 1.0 + k, 1.0 + k, 1.1 + k, RequestOutcome.OK) for k in range(1, 8)
-            ]
-        return Outage(requests, self.faults)
-
-
-class NeverRecoveringProbe:
-    faults = ()
-
-    def __init__(self):
-        self.timeouts = []
-
-    def await_recovery(self, timeout):
-        self.timeouts.append(timeout)
-        clock.pause(timeout)
-        raise WaitTimeout("steady", waited=timeout, attempts=1, last="")
-
-
-class TestWaitingForRecovery:
-    def test_a_service_that_fails_again_is_awaited_again(self):
-        probe = FlappingProbe()
-        traffic = make_traffic(within=1.0)
-        traffic.probes.append((None, probe))
-
-        traffic.settle()
-
-        assert probe.waits == 2
-
-    @pytest.mark.usefixtures("fake_clock")
-    def test_all_services_share_one_deadline(self):
-        first = NeverRecoveringProbe()
-        second = NeverRecoveringProbe()
-        traffic = make_traffic(within=1.0)
-        traffic.probes.extend([(None, first), (None, second)])
-
-        traffic.settle(60.0)
-
-        assert len(first.timeouts) == 1
-        assert second.timeouts == [MIN_RECOVERY_WAIT]
 
 
 def node(name, labels=None, ready="True"):
