@@ -3,16 +3,17 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Sequence
-from contextlib import ExitStack, suppress
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import Inconclusive, K8shaError
 from pytest_k8sha.core.model import nonce
-from pytest_k8sha.experiments.databases import operators
+from pytest_k8sha.experiments.databases import operators, write_store
 from pytest_k8sha.experiments.databases.engine import Status
 from pytest_k8sha.experiments.databases.pod_database import PodDatabase, TableConnection
+from pytest_k8sha.experiments.databases.write_store import temporary_store
 from pytest_k8sha.experiments.writes.data_loss.writes import Record, WriteOutcome
 
 if TYPE_CHECKING:
@@ -21,6 +22,14 @@ if TYPE_CHECKING:
     from pytest_k8sha.experiments.databases.operators import Database
 
 ELECTION_TIMEOUT = 30.0
+
+
+@contextmanager
+def opened(databases: Sequence[Database], options: spec.Ledger) -> Iterator[Shards]:
+    """Yields the store, with a temporary table in each shard. Raises as `find`."""
+    with ExitStack() as stack:
+        shards = find(databases, options)
+        yield Shards([stack.enter_context(temporary_store(shard)) for shard in shards])
 
 
 def find(databases: Sequence[Database], options: spec.Ledger) -> list[Database]:
@@ -133,6 +142,25 @@ class DatabaseStore:
     """Writes to the shards of a database in turn. Most databases have one."""
 
     shards: Sequence[LeaderStore]
+
+    def __str__(self) -> str:
+        first = self.shards[0].database
+        if len(self.shards) == 1:
+            return str(first)
+        return f"the {len(self.shards)} shards of {_title(first)}"
+
+    def write(self, seq: int, payload: bytes) -> WriteOutcome:
+        return self.shards[seq % len(self.shards)].write(seq, payload)
+
+    def read(self) -> list[Record]:
+        return [record for shard in self.shards for record in shard.read()]
+
+
+@dataclass
+class Shards:
+    """Writes to the shards of a database in turn. Most databases have one."""
+
+    shards: Sequence[write_store.DatabaseStore]
 
     def __str__(self) -> str:
         first = self.shards[0].database

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
     from pytest_k8sha.api.cluster import Cluster
 
-Store = claims.ClaimStore | databases.DatabaseStore
+Store = claims.ClaimStore | databases.ReleaseDatabase
 
 
 class DataTracker:
@@ -58,8 +58,10 @@ class DataTracker:
         earlier = self._ledgers.get(store)
         path = earlier.path if earlier else self._folder / nonce("ledger")
         with closing(Ledger.open(path)) as ledger, ledger.write() as attempt:
-            store.write(attempt.seq, attempt.payload)
-            attempt.outcome = WriteOutcome.OK
+            attempt.outcome = store.write(attempt.seq, attempt.payload) or WriteOutcome.OK
+
+        if attempt.outcome is not WriteOutcome.OK:
+            raise NotEvaluated(attempt.outcome.failure)
         self._ledgers[store] = ledger
 
     def _read(self, store: Store) -> Data:

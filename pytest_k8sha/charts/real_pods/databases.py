@@ -10,17 +10,16 @@ from pytest_k8sha.charts.real_pods.observations import Reason
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.storage import claim_names
-from pytest_k8sha.core.model import nonce
 from pytest_k8sha.experiments.databases import operators
 from pytest_k8sha.experiments.databases.database import await_primary, database_ref
 from pytest_k8sha.experiments.databases.pod_database import PodDatabase
-from pytest_k8sha.experiments.writes.data_loss.stores import SqlRefused
+from pytest_k8sha.experiments.databases.write_store import DatabaseStore, table_name
+from pytest_k8sha.experiments.writes.data_loss.writes import Record, StoreUnavailable, WriteOutcome
 from pytest_k8sha.systems.helm.releases.objects import CLAIM
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
     from pytest_k8sha.experiments.databases.database import Database
-    from pytest_k8sha.experiments.writes.data_loss.writes import Record
 
 _ELECTION = 60.0
 """Seconds for a database whose pods were replaced to have a primary again."""
@@ -32,43 +31,50 @@ _LOSS = Reason(
 )
 
 
-def stores(cluster: Cluster, namespace: str) -> list[DatabaseStore]:
+def stores(cluster: Cluster, namespace: str) -> list[ReleaseDatabase]:
     found = operators.discover(cluster, [namespace])
     names = {str(database) for database in found}
-    return [DatabaseStore(cluster, database, names - {str(database)}) for database in found]
+    return [ReleaseDatabase(cluster, database, names - {str(database)}) for database in found]
 
 
-class DatabaseStore:
-    """Each method raises `NotEvaluated` for a database that is not meant to keep data, or that is gone."""
+class ReleaseDatabase:
+    """Follows a database through the steps. Each method raises `NotEvaluated` if it is not meant to keep data, or is
+    gone."""
 
     def __init__(self, cluster: Cluster, database: Database, others: set[str]) -> None:
         self.key = Key("", database_ref(database).kind, database.namespace, database.name)
         self._cluster = cluster
         self._name = str(database)
         self._others = others
-        self._table = nonce("k8sha").replace("-", "_")
+        self._table = table_name()
 
-    def write(self, seq: int, payload: bytes) -> None:
+    def write(self, seq: int, payload: bytes) -> WriteOutcome:
         database = self._find()
         self._require_persistence(database)
 
-        with closing(database.session(await_primary(database))) as session:
-            if seq == 1:
-                session.create(self._table)
-            session.write(self._table, seq, payload)
+        if seq == 1:
+            self._create_table(database)
+        with closing(DatabaseStore(database, self._table)) as store:
+            return store.write(seq, payload)
 
     def read(self) -> list[Record]:
         database = self._find()
-        with closing(database.session(await_primary(database, _ELECTION))) as session:
-            try:
-                return session.read(self._table)
-            except SqlRefused:
-                # This tells a missing table from a server that cannot be asked. It never empties an existing table.
-                session.create(self._table)
-                return session.read(self._table)
+        await_primary(database, _ELECTION)
+        store = DatabaseStore(database, self._table)
+        try:
+            return store.read()
+        except StoreUnavailable:
+            # This tells a missing table from a server that cannot be asked.
+            self._create_table(database)
+            return store.read()
 
     def explain_loss(self) -> Reason:
         return _LOSS
+
+    def _create_table(self, database: PodDatabase) -> None:
+        """It never empties an existing table."""
+        with closing(database.session(await_primary(database))) as session:
+            session.create(self._table)
 
     def _find(self) -> PodDatabase:
         """Discovers the database again, because a step can replace its controller, or rename it."""

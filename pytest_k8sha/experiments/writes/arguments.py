@@ -2,28 +2,33 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.cluster import ConnectedCluster
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.kubernetes.objects import name_of
-from pytest_k8sha.core.model import nonce
 from pytest_k8sha.experiments.databases import selection, write_store
+from pytest_k8sha.experiments.databases.database import await_primary
+from pytest_k8sha.experiments.databases.pod_database import PodDatabase, require_read_only_replicas
 from pytest_k8sha.experiments.faults.blocks.lost_cluster import briefly_frozen, can_freeze
 from pytest_k8sha.experiments.probes.fault_scope.watch import FaultWatch
 from pytest_k8sha.experiments.traffic.applied_workloads import await_ready, is_custom
 from pytest_k8sha.experiments.traffic.service_route import await_termination
 from pytest_k8sha.experiments.writes.continuous import WritesSetup
 from pytest_k8sha.experiments.writes.functions import Entries, FunctionStore, require_function
+from pytest_k8sha.experiments.writes.queues import DUPLICATES, REORDERING, Consumer, QueueStore
+from pytest_k8sha.experiments.writes.store import TimedStore
 
 if TYPE_CHECKING:
     from pytest_k8sha.experiments.databases.database import Database
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
+
+type _Stores = Sequence[FunctionStore | write_store.DatabaseStore]
 
 
 @dataclass(frozen=True)
@@ -35,6 +40,8 @@ class WritesSpec:
     namespace: str
     standby: Any
     timeout: float
+    consumes: bool = False
+    allow: Collection[str] = ()
 
 
 @dataclass
@@ -51,10 +58,19 @@ class WriteStores:
         if spec.standby is not None and not isinstance(spec.standby, ConnectedCluster):
             remedy = 'pass one of the fleet, such as fleet["west"]'
             raise UsageError("the standby is no cluster", value=spec.standby, remedy=remedy)
-        if spec.standby is self.cluster:
+        if spec.standby and spec.standby.name == self.cluster.name:
             raise UsageError("the standby must be another cluster", value=self.cluster.name)
 
+        anomalies = [DUPLICATES, REORDERING]
+        is_collection = isinstance(spec.allow, Collection) and not isinstance(spec.allow, str)
+        if not is_collection or any(name not in anomalies for name in spec.allow):
+            problem = "`allow` must be a list of anomalies"
+            raise UsageError(problem, value=spec.allow, allowed=anomalies)
+
         if self._is_database:
+            if spec.consumes:
+                remedy = "leave it out, or pass a write and a read function"
+                raise UsageError("`consumes` does not apply to a database", remedy=remedy)
             if spec.read is not None:
                 remedy = "leave it out; a namespace is passed as namespace=…"
                 raise UsageError("a database takes no read function", remedy=remedy)
@@ -77,43 +93,54 @@ class WriteStores:
         if self.spec.standby:
             self.spec.standby.await_applied()
 
+        spec = self.spec
+        clusters = [self.cluster, spec.standby] if spec.standby else [self.cluster]
         with ExitStack() as stack:
-            setup = self._databases(stack) if self._is_database else self._functions()
-            standby = self.spec.standby
-            if standby and can_freeze(standby):
-                setup = replace(setup, freeze_standby=partial(briefly_frozen, standby))
-            yield setup
+            stores, watch = (
+                self._databases(stack) if self._is_database else self._functions(clusters)
+            )
+            primary, *standbys = (
+                TimedStore(cluster.name, store, spec.timeout)
+                for cluster, store in zip(clusters, stores, strict=True)
+            )
 
-    def _functions(self) -> WritesSetup:
+            freeze = None
+            if spec.standby and can_freeze(spec.standby):
+                freeze = partial(briefly_frozen, spec.standby)
+
+            standby = standbys[0] if standbys else None
+            await_changes = partial(self._await_changes, watch)
+            yield WritesSetup(primary, standby, watch, await_changes, freeze, spec.allow)
+
+    def _functions(self, clusters: Sequence[ConnectedCluster]) -> tuple[_Stores, FaultWatch]:
         spec = self.spec
-        entries = Entries()
-        primary = FunctionStore(self.cluster, spec.write, spec.read, entries)
-
-        standby = None
-        if spec.standby:
-            standby = FunctionStore(spec.standby, spec.write, spec.read, entries)
-
+        arguments = (spec.write, spec.read, Entries())
         watch = FaultWatch(self.cluster)
-        return WritesSetup(primary, standby, watch, partial(self._await_changes, watch))
+        if not spec.consumes:
+            return [FunctionStore(cluster, *arguments) for cluster in clusters], watch
 
-    def _databases(self, stack: ExitStack) -> WritesSetup:
+        consumer = Consumer(spec.timeout)
+        return [QueueStore(cluster, *arguments, consumer) for cluster in clusters], watch
+
+    def _databases(self, stack: ExitStack) -> tuple[_Stores, FaultWatch]:
         spec = self.spec
-        table = nonce("k8sha").replace("-", "_")
         database = self._find_database(self.cluster)
+        await_primary(database, spec.timeout)
+        copies = [self._find_database(spec.standby)] if spec.standby else []
+        for each in (database, *copies):
+            if isinstance(each, PodDatabase):
+                statuses, _ = each.statuses()
+                require_read_only_replicas(statuses)
 
-        standby = None
-        if spec.standby:
-            copy = self._find_database(spec.standby)
-            standby = stack.enter_context(write_store.standby_store(spec.standby.name, copy, table))
-
-        opening = write_store.primary_store(self.cluster.name, database, table, spec.timeout)
-        primary = stack.enter_context(opening)
+        # The standby is cleaned up last, because it may replicate the drop of the primary's table.
+        table = write_store.table_name()
+        standbys = [stack.enter_context(write_store.standby_store(copy, table)) for copy in copies]
+        primary = stack.enter_context(write_store.temporary_store(database, table))
 
         pods = self.cluster.resource("v1", "Pod").list(database.namespace)
         names = database.members()
         members = [pod for pod in pods if name_of(pod) in names]
-        watch = FaultWatch(self.cluster, members)
-        return WritesSetup(primary, standby, watch, partial(self._await_changes, watch))
+        return [primary, *standbys], FaultWatch(self.cluster, members)
 
     def _find_database(self, cluster: ConnectedCluster) -> Database:
         cluster.require_real_pods("writes")

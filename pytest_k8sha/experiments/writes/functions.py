@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sized
+from collections.abc import AsyncIterable, Callable, Iterable, Iterator, Mapping, Sized
 from contextlib import contextmanager
 from functools import partial
 from hashlib import sha256
@@ -13,17 +13,16 @@ from pytest_k8sha.clusters.kube.streaming.execute import ExecResult, recorded_co
 from pytest_k8sha.clusters.verbs.replica_choice import preferring
 from pytest_k8sha.core.errors import ImpactRefused, NodesSimulated, UsageError
 from pytest_k8sha.core.model import nonce
+from pytest_k8sha.core.runtime import user_functions
 from pytest_k8sha.core.runtime.signatures import signature_of
 from pytest_k8sha.core.safety.free_text import mask_output
-from pytest_k8sha.experiments.writes.data_loss.writes import Record, WriteOutcome
-from pytest_k8sha.experiments.writes.store import ClusterStore, StoreUnavailable
+from pytest_k8sha.experiments.writes.data_loss.writes import Record, StoreUnavailable, WriteOutcome
+from pytest_k8sha.experiments.writes.store import WRITE_TIMEOUT
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
 
 __tracebackhide__ = True  # pytest shows the test's line, not this module's frames
-
-_MISTAKES = (NameError, TypeError, AttributeError, ImportError, SyntaxError, NotImplementedError)
 
 _MISTAKES_WITHOUT_FAULT = (LookupError, ArithmeticError, UsageError, ImpactRefused, NodesSimulated)
 """A fault can cause these too: ``pods[0]`` raises `IndexError` while there is no pod."""
@@ -38,6 +37,8 @@ class Entries:
     """
 
     def __init__(self) -> None:
+        self.newest = 0
+        """The highest sequence number so far."""
         self._prefix = nonce("k8sha")
         self._numbers: dict[str, int] = {}
         self._payloads: dict[str, bytes] = {}
@@ -51,20 +52,17 @@ class Entries:
         # With a letter first, no store takes it for a number.
         value = "v" + sha256(payload).hexdigest()[:23]
 
+        self.newest = max(self.newest, seq)
         self._numbers[key] = seq
         self._payloads[value] = payload
         return key, value
 
-    def records(self, data: object) -> list[Record]:
-        """Returns the records in a mapping or in pairs. Other keys are the application's own data."""
-        pairs = data.items() if isinstance(data, Mapping) else data
-        if not isinstance(pairs, Iterable) or isinstance(pairs, str | bytes):
-            raise _not_pairs(type(data).__name__)
-
+    def records(self, pairs: Iterable[Any]) -> list[Record]:
+        """Returns the records among pairs of a key and a value. Other keys are the application's own data."""
         records = []
         for pair in pairs:
             if not _is_pair(pair):
-                raise _not_pairs(f"{type(data).__name__} of {type(pair).__name__}")
+                raise _not_pairs(f"a collection of {type(pair).__name__}")
 
             key, value = pair
             seq = self._numbers.get(_as_text(key))
@@ -73,7 +71,7 @@ class Entries:
         return records
 
 
-class FunctionStore(ClusterStore):
+class FunctionStore:
     """Calls the functions with one cluster. The primary and the standby share ``entries``."""
 
     def __init__(
@@ -83,29 +81,31 @@ class FunctionStore(ClusterStore):
         read: Callable[..., object],
         entries: Entries,
     ) -> None:
-        super().__init__(cluster.name)
+        self.entries = entries
+        self.had_fault = False
+        """Whether a fault has been injected into its cluster."""
         self._cluster = cluster
         self._write = write
         self._read = read
-        self._entries = entries
         self._replicas: set[str] = set()
         """The pods that could have answered the requests of the last read."""
 
-    def key(self, seq: int) -> str:
-        return self._entries.key(seq)
-
-    def write(self, seq: int, payload: bytes) -> None:
-        key, value = self._entries.add(seq, payload)
+    def write(self, seq: int, payload: bytes) -> WriteOutcome:
+        """Raises `StoreUnavailable`, with the reason, unless the write is acknowledged."""
+        entry = self.entries.add(seq, payload)
         with self._calling(), recorded_commands() as commands:
-            result = self._write(self._cluster, key, value)
+            result = user_functions.call(self._write, self._cluster, *entry, timeout=WRITE_TIMEOUT)
 
-        if inspect.iscoroutine(result) or inspect.isgenerator(result):
-            result.close()
-            raise _not_synchronous("write")
+        if inspect.isgenerator(result) or inspect.isasyncgen(result):
+            raise UsageError(
+                "the write function does nothing when it is called, because it uses yield",
+                remedy="let it return when the write is acknowledged",
+            )
 
         failure = _failure_in(result) or _ignored_failure(commands.values(), result)
         if failure:
             raise StoreUnavailable(failure)
+        return WriteOutcome.OK
 
     def read(self) -> list[Record]:
         with preferring("") as choice:
@@ -124,28 +124,37 @@ class FunctionStore(ClusterStore):
 
     def read_with(self, read: Callable[..., object], *arguments: object) -> list[Record]:
         """Returns the records in ``read(cluster, *arguments)``."""
-        with self._calling():
-            data = read(self._cluster, *arguments)
-            # A generator or a cursor may fail while it is consumed.
-            if isinstance(data, Iterator):
-                data = list(data)
+        pairs: list[object] = []
+        self._read_into(pairs, read, *arguments)
+        return self.entries.records(pairs)
 
-        return self._entries.records(data)
+    def _read_into(
+        self, pairs: list[object], read: Callable[..., object], *arguments: object
+    ) -> None:
+        with self._calling():
+            data = user_functions.call(read, self._cluster, *arguments)
+
+        if not isinstance(data, Iterable | AsyncIterable) or isinstance(data, str | bytes):
+            raise _not_pairs(type(data).__name__)
+
+        # A generator or a cursor may fail while it is consumed.
+        with self._calling():
+            if isinstance(data, Iterable):
+                pairs.extend(data.items() if isinstance(data, Mapping) else data)
+            else:
+                user_functions.call(_extend, pairs, data)
 
     @contextmanager
     def _calling(self) -> Iterator[None]:
         """Turns an error of the test's function into `StoreUnavailable`, unless it is a programming error."""
         try:
             yield
-        except _MISTAKES:
+        except user_functions.MISTAKES:
             raise
         except Exception as error:  # each client library has its own errors
             if isinstance(error, _MISTAKES_WITHOUT_FAULT) and not self.had_fault:
                 raise
-
-            first_line = str(error).partition("\n")[0]
-            reason = f"{type(error).__name__}: {first_line}"
-            raise StoreUnavailable(reason[:_LONGEST_REASON]) from error
+            raise StoreUnavailable(user_functions.describe_error(error)) from error
 
 
 def require_function(function: object, name: str, *parameters: str) -> None:
@@ -154,14 +163,17 @@ def require_function(function: object, name: str, *parameters: str) -> None:
     remedy = f"define `def {expected}:`, and pass it without calling it"
     if not callable(function):
         raise UsageError(f"`{name}` is no function", value=type(function).__name__, remedy=remedy)
-    if inspect.iscoroutinefunction(function):
-        raise _not_synchronous(name)
 
     try:
         signature_of(function).bind(*parameters)
     except (TypeError, ValueError) as error:
         problem = f"the {name} function cannot be called as {expected}: {error}"
         raise UsageError(problem, remedy=remedy) from None
+
+
+async def _extend(pairs: list[object], data: AsyncIterable[object]) -> None:
+    async for pair in data:
+        pairs.append(pair)
 
 
 def _failure_in(result: object) -> str:
@@ -211,12 +223,5 @@ def _not_pairs(returned: str) -> UsageError:
     return UsageError(
         "the read function returned neither a mapping nor pairs",
         value=returned,
-        remedy="return {key: value, …} or [(key, value), …] with everything that is stored",
-    )
-
-
-def _not_synchronous(name: str) -> UsageError:
-    return UsageError(
-        f"the {name} function does nothing when it is called, because it uses async or yield",
-        remedy="pass an ordinary function, which may call asyncio.run(…)",
+        remedy="return {key: value, …} or [(key, value), …] with the entries",
     )

@@ -12,12 +12,14 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.errors import WaitTimeout
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.experiments.databases.pod_database import PodDatabase
+from pytest_k8sha.experiments.databases.write_store import DatabaseStore
 
 if TYPE_CHECKING:
     from contextlib import AbstractContextManager
 
     from pytest_k8sha.experiments.writes.read_back import ReadBack
-    from pytest_k8sha.experiments.writes.store import ClusterStore
+    from pytest_k8sha.experiments.writes.store import TimedStore
 
 __tracebackhide__ = True  # pytest shows the test's line, not this module's frames
 
@@ -49,7 +51,7 @@ class ReplicationCheck:
     """``freeze`` freezes the standby's cluster during a block, if that is possible. ``write_seconds`` is how long the
     slowest recent write took."""
 
-    primary: ClusterStore
+    primary: TimedStore
     standby: str
     read_back: ReadBack
     freeze: Callable[[], AbstractContextManager[None]] | None
@@ -75,7 +77,8 @@ class ReplicationCheck:
                 "so it does not wait for its standby, and another failover can lose writes",
             )
 
-        if self.primary.waits_for_another_cluster():
+        # A synchronous database without a replica in its own cluster can only wait for another.
+        if _member_count(self.primary) == 1:
             return ReplicationResult(Verdict.PASSED)
         return ReplicationResult(
             Verdict.INCONCLUSIVE,
@@ -93,11 +96,37 @@ class ReplicationCheck:
         return True
 
 
-def reported_replication(primary: ClusterStore) -> ReplicationResult:
-    """Returns a failure if the store says itself that it waits for no replica."""
-    setting = primary.asynchronous_setting()
-    if not setting:
+def reported_replication(primary: TimedStore) -> ReplicationResult:
+    """Returns a failure if the store is a database that says itself that it waits for no replica."""
+    if not isinstance(primary.store, DatabaseStore):
+        return ReplicationResult()
+
+    database = primary.store.database
+    if isinstance(database, PodDatabase):
+        replication = database.replication()
+        is_synchronous = replication.synchronous
+        setting = f"{database} has {replication.setting}"
+    else:
+        is_synchronous = database.is_synchronous()
+        setting = f"{database} waits for no replica"
+    if is_synchronous:
         return ReplicationResult()
 
     problem = f"{primary.name} replicates asynchronously, so a failover can lose writes: {setting}"
     return ReplicationResult(Verdict.FAILED, problem)
+
+
+def replication_within(primary: TimedStore) -> ReplicationResult:
+    """Like `reported_replication`, for a failover within one cluster, which takes several members."""
+    return reported_replication(primary) if _member_count(primary) > 1 else ReplicationResult()
+
+
+def has_changed_primary(primary: TimedStore) -> bool:
+    """Whether several members of a database have acknowledged writes, even if the first one leads again."""
+    return isinstance(primary.store, DatabaseStore) and len(primary.store.primaries) > 1
+
+
+def _member_count(primary: TimedStore) -> int:
+    """Returns 0 for the functions of a test, whose members are unknown."""
+    store = primary.store
+    return len(store.database.members()) if isinstance(store, DatabaseStore) else 0

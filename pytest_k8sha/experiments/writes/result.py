@@ -3,21 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import AbstractContextManager, closing, contextmanager, nullcontext
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from functools import partial
 from typing import TYPE_CHECKING, Any, Self
 
-from pytest_k8sha.core import temporary
 from pytest_k8sha.core.assertions.blocks import must_enter
 from pytest_k8sha.core.durations import DAY
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.experiments.probes.objective import FASTEST
 from pytest_k8sha.experiments.writes.continuous import ContinuousWrites, WritesSetup
-from pytest_k8sha.experiments.writes.data_loss.ledger import Ledger
+from pytest_k8sha.experiments.writes.data_loss.writer import new_ledger
 from pytest_k8sha.experiments.writes.functions import FunctionStore, require_function
+from pytest_k8sha.experiments.writes.objective import WritesObjective
+from pytest_k8sha.experiments.writes.store import WRITE_TIMEOUT
 from pytest_k8sha.experiments.writes.stream import SLOWEST
-from pytest_k8sha.experiments.writes.verdict import parse_objective
 
 if TYPE_CHECKING:
     from types import TracebackType
@@ -54,21 +54,15 @@ class Writes:
         if not _is_number(timeout) or not 0 < timeout <= DAY:
             raise UsageError("the timeout must be more than 0 and at most 86,400 s", value=timeout)
 
-        self._objective = parse_objective(objective)
+        self._objective = WritesObjective.parse(objective, rate, min(WRITE_TIMEOUT, timeout))
         self._around_block = around_block or nullcontext()
         self._writes: ContinuousWrites | None = None
-        self._block = must_enter("cluster.writes", self._running(setup, judge, rate, timeout))
+        self._block = must_enter("cluster.writes", self._running(setup, judge))
 
     @contextmanager
-    def _running(
-        self, setup: AbstractContextManager[WritesSetup], judge: Judge, rate: float, timeout: float
-    ) -> Iterator[None]:
-        with (
-            setup as stores,
-            temporary.folder() as folder,
-            closing(Ledger.open(folder / "ledger.jsonl")) as ledger,
-        ):
-            self._writes = ContinuousWrites(stores, ledger, self._objective, rate, timeout)
+    def _running(self, setup: AbstractContextManager[WritesSetup], judge: Judge) -> Iterator[None]:
+        with setup as stores, new_ledger() as ledger:
+            self._writes = ContinuousWrites(stores, ledger, self._objective)
             try:
                 with self._writes.running(), self._around_block:
                     yield
@@ -104,7 +98,9 @@ class Writes:
     def lost_keys(self) -> list[str]:
         """The keys of those writes, oldest first."""
         writes = self._started()
-        return [writes.primary.key(seq) for seq in writes.comparison().missing]
+        store = writes.primary.store
+        key = store.entries.key if isinstance(store, FunctionStore) else str
+        return [key(seq) for seq in writes.comparison().missing]
 
     @property
     def rpo(self) -> float:
@@ -116,7 +112,7 @@ class Writes:
         """Waits until ``read(cluster, member)`` returns every write that has survived, or else raises
         `AssertionError`. The cluster is the standby, if there is one."""
         writes = self._started()
-        store = writes.standby or writes.primary
+        store = (writes.standby or writes.primary).store
         if not isinstance(store, FunctionStore):
             raise UsageError(
                 "the members of a database are compared at the end of the block",

@@ -1,59 +1,60 @@
-"""What `Cluster.writes` needs of the application or database on one cluster."""
+"""The store on one cluster, whose calls may hang, as those to a lost cluster do."""
 
 from __future__ import annotations
 
-from abc import ABC, abstractmethod
-from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING
+from collections.abc import Callable
+from concurrent.futures import Future, wait
+from functools import partial
+from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.core.errors import K8shaError
+from pytest_k8sha.core.runtime import user_functions
+from pytest_k8sha.experiments.writes.data_loss.writes import Record, StoreUnavailable, WriteOutcome
 
 if TYPE_CHECKING:
-    from pytest_k8sha.experiments.writes.data_loss.writes import Record
+    from pytest_k8sha.experiments.databases.write_store import DatabaseStore
+    from pytest_k8sha.experiments.writes.functions import FunctionStore
+
+__tracebackhide__ = True  # pytest shows the test's line, not this module's frames
+
+WRITE_TIMEOUT = 10.0
+"""Seconds after which a write counts as not acknowledged."""
 
 
-class StoreUnavailable(K8shaError):
-    """A write was not acknowledged, or a read has no result. The message is the reason."""
+class TimedStore:
+    """Gives up on calls to the ``store`` of the cluster ``name`` after ``timeout`` seconds, and on writes sooner.
 
-    retryable = True
+    Any other error than `StoreUnavailable` is a mistake in the test.
+    """
 
-
-class ClusterStore(ABC):
-    """The data on the cluster ``name``. Any other error than `StoreUnavailable` is a mistake in the test."""
-
-    threads = 8
-    """The number of writes that may be in flight."""
-
-    had_fault = False
-    """Whether a fault has been injected into its cluster."""
-
-    def __init__(self, name: str) -> None:
+    def __init__(self, name: str, store: FunctionStore | DatabaseStore, timeout: float) -> None:
         self.name = name
+        self.store = store
+        self.timeout = timeout
+        self.write_timeout = min(WRITE_TIMEOUT, timeout)
+        self._running: set[Future[Any]] = set()
 
-    @abstractmethod
-    def write(self, seq: int, payload: bytes) -> None:
-        """Returns if the write was acknowledged."""
+    def write(self, seq: int, payload: bytes, timeout: float | None = None) -> WriteOutcome:
+        return self.call(partial(self.store.write, seq, payload), timeout or self.write_timeout)
 
-    @abstractmethod
-    def read(self) -> list[Record]:
-        """Returns the records that this test has written, to any cluster."""
+    def read(self, timeout: float | None = None) -> list[Record]:
+        return self.call(self.store.read, timeout)
 
-    def members(self) -> Mapping[str, Callable[[], list[Record]]]:
-        """Returns a function like `read` for each member that must hold all data, by name."""
-        return {}
+    def call[T](self, function: Callable[[], T], timeout: float | None = None) -> T:
+        """Returns or raises what the function does."""
+        future: Future[T] = user_functions.start(function)
+        self._running.add(future)
+        future.add_done_callback(self._running.discard)
 
-    def leader(self) -> str:
-        """Returns the member that accepts writes, if the store has several and can tell; empty otherwise."""
-        return ""
+        seconds = timeout or self.timeout
+        if not wait([future], seconds).done:
+            raise StoreUnavailable(f"no response within {seconds:g} s")
 
-    def asynchronous_setting(self) -> str:
-        """Returns the settings with which the store says that it waits for no replica; empty if it does not say so."""
-        return ""
+        # `result` would add its own frames to the traceback.
+        raised = future.exception()
+        if raised is not None:
+            raise raised
+        return future.result()
 
-    def waits_for_another_cluster(self) -> bool:
-        """Whether the store says that it waits for a replica, and has none in its own cluster."""
-        return False
-
-    def key(self, seq: int) -> str:
-        """Returns the key under which users find a write in their data."""
-        return str(seq)
+    def await_running(self) -> None:
+        """Waits for the calls that were given up on, so that they do not run into the next test."""
+        wait(self._running.copy(), self.write_timeout)

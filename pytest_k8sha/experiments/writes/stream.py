@@ -1,21 +1,23 @@
-"""The writes to the primary, at an even pace."""
+"""The writes of `Cluster.writes`: their pace, and the cluster that gets each."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from functools import partial
+import math
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.errors import Inconclusive
-from pytest_k8sha.core.wait import wait_at_most
-from pytest_k8sha.experiments.writes.calls import WRITE_TIMEOUT, StoreCalls
-from pytest_k8sha.experiments.writes.data_loss.writer import LedgerWriter
-from pytest_k8sha.experiments.writes.data_loss.writes import Record, WriteOutcome
-from pytest_k8sha.experiments.writes.store import ClusterStore, StoreUnavailable
+from pytest_k8sha.experiments.databases.write_store import DatabaseStore
+from pytest_k8sha.experiments.probes.sample import RequestOutcome, Sample
+from pytest_k8sha.experiments.writes.data_loss.writer import MIN_WRITES, LedgerWriter, threads_for
+from pytest_k8sha.experiments.writes.data_loss.writes import Record, StoreUnavailable, WriteOutcome
 
 if TYPE_CHECKING:
+    from pytest_k8sha.experiments.probes.fault_events import FaultEvent
     from pytest_k8sha.experiments.writes.data_loss.ledger import Ledger
+    from pytest_k8sha.experiments.writes.data_loss.writer import Writer
+    from pytest_k8sha.experiments.writes.objective import WritesObjective
+    from pytest_k8sha.experiments.writes.store import TimedStore
 
 __tracebackhide__ = True  # pytest shows the test's line, not this module's frames
 
@@ -26,102 +28,106 @@ SLOWDOWN = 4
 """The factor by which slow writes may lower the rate. On a saturated machine, concurrent writes are all acknowledged
 at once, and a lagging replica catches up in the pause after them."""
 
-MIN_WRITES = 10
-"""The writes that must be acknowledged before the block begins, so that there is data to lose."""
+THREADS = 8
+"""The writes that may be in flight if only their loss is measured."""
 
 
-class WriteStream:
-    """Connects a `LedgerWriter` to a store, and keeps the errors that its threads cannot raise."""
+class WriteStream(LedgerWriter):
+    """Writes to ``primary``, or through ``route``. It raises a mistake in the test's functions as it is."""
+
+    _unavailable = StoreUnavailable
 
     def __init__(
-        self, ledger: Ledger, store: ClusterStore, calls: StoreCalls, rate: float, timeout: float
+        self, ledger: Ledger, primary: TimedStore, objective: WritesObjective, route: Writer | None
     ) -> None:
-        self._ledger = ledger
-        self._store = store
-        self._calls = calls
-        self._timeout = timeout
-        self._mistake: BaseException | None = None
-        self.last_failure = "no write has failed"
-
+        rate = objective.rate
         overlap_after = min(SLOWDOWN / rate, 1 / SLOWEST)
-        self.writer = LedgerWriter(
-            ledger, self, rate=rate, threads=store.threads, overlap_after=overlap_after
-        )
+        threads = THREADS
+        if objective.counts_writes:
+            # Fewer writes during an outage would lower its share of them.
+            overlap_after = 0.0
+            threads = threads_for(rate, primary.write_timeout)
+        elif objective.outage:
+            threads = threads_for(1 / overlap_after, primary.write_timeout)
+        if isinstance(primary.store, DatabaseStore):
+            threads = 1
 
-    def write(self, seq: int, payload: bytes) -> WriteOutcome:
-        timeout = min(WRITE_TIMEOUT, self._timeout)
-        try:
-            self._calls.call(partial(self._store.write, seq, payload), timeout)
-        except StoreUnavailable as error:
-            self.last_failure = f"last error: {error}"
-            return WriteOutcome.INFO
-        except BaseException as error:  # noqa: BLE001 - `raise_mistake` raises it in the test's thread
-            self._mistake = self._mistake or error
-            self.writer.halt()
-            return WriteOutcome.INFO
-        return WriteOutcome.OK
+        store = route or primary
+        super().__init__(ledger, store, rate=rate, threads=threads, overlap_after=overlap_after)
+        self._subject = primary.name
 
-    def read(self) -> list[Record]:
-        return self._store.read()
-
-    def raise_mistake(self) -> None:
-        """Raises the programming error of a write, if there was one."""
-        if self._mistake is not None:
-            raise self._mistake
-
-    def has_written_since(self, moment: float) -> bool:
-        """Whether a write that was sent after this monotonic time is acknowledged."""
-        return any(attempt.invoked > moment for attempt in self._ledger.acknowledged())
+    def samples_within(self, timeout: float) -> list[Sample]:
+        """Returns the samples, in which a write that takes over ``timeout`` seconds has failed. Otherwise a client that
+        waits for the end of an outage would hide it."""
+        now = clock.now()
+        samples = []
+        for sample in self._slots.copy():
+            deadline = sample.sent + timeout
+            if sample.sent and deadline < min(sample.done, now):
+                samples.append(sample._replace(done=deadline, outcome=RequestOutcome.TIMEOUT))
+            elif math.isfinite(sample.done):
+                samples.append(sample)
+        return samples
 
     def acknowledgements(self) -> list[float]:
         """Returns the monotonic times at which writes were acknowledged."""
-        return [attempt.settled for attempt in self._ledger.acknowledged() if attempt.settled]
+        return [attempt.settled for attempt in self.ledger.acknowledged() if attempt.settled]
 
     def write_seconds(self) -> float:
         """Returns how long the slowest of the latest acknowledged writes took."""
-        latest = self._ledger.acknowledged()[-MIN_WRITES:]
+        latest = self.ledger.acknowledged()[-MIN_WRITES:]
         return max(attempt.settled - attempt.invoked for attempt in latest if attempt.settled)
 
     def is_failing(self) -> bool:
         """Whether the latest write that has ended was not acknowledged."""
-        samples = self._ledger.samples()
-        return bool(samples) and not samples[-1].ok
+        sent = [sample for sample in self.samples() if sample.sent]
+        return bool(sent) and sent[-1].failed
 
-    def resumes(self) -> bool:
+    def resumes(self, timeout: float) -> bool:
         """Waits until a new write is acknowledged, and returns whether one was in time."""
-        return self._wait(partial(self.has_written_since, clock.now()), self._timeout)
+        began = clock.now()
+        return self._wait(lambda: self.has_written_since(began), timeout)
 
-    def await_history(self, seconds: float) -> None:
-        """Waits until the acknowledged writes span ``seconds``. Raises `Inconclusive`."""
+    def raise_failure(self) -> None:
+        if self._failure is not None:
+            raise self._failure
 
-        def is_long_enough() -> bool:
-            times = self.acknowledgements()
-            return len(times) >= MIN_WRITES and max(times) - min(times) >= seconds
 
-        self._await(is_long_enough, seconds + self._timeout)
+class PrimaryThenStandby:
+    """Like a client with two addresses, tries the standby while the primary fails under one of its faults ``events``,
+    and stays there once that has worked. The primary also fails if it is silent for ``silence`` seconds."""
 
-    def await_next(self) -> None:
-        """Waits until a new write is acknowledged. Raises `Inconclusive`."""
-        self._await(partial(self.has_written_since, clock.now()), self._timeout)
+    def __init__(
+        self, primary: TimedStore, standby: TimedStore, events: Sequence[FaultEvent], silence: float
+    ) -> None:
+        self.has_failed_over = False
+        self._primary = primary
+        self._standby = standby
+        self._events = events
+        self._silence = silence
+        self._trusted_until = math.inf
 
-    def _wait(self, condition: Callable[[], bool], timeout: float) -> bool:
-        """Returns whether the condition is met in time. A programming error, which ends the writes, ends the wait."""
-        return wait_at_most(
-            lambda: self._mistake is not None or condition(),
-            goal=f"{self._store.name} acknowledges writes",
-            timeout=timeout,
-            interval=0.02,
-            growth=1.0,
-        )
+    def write(self, seq: int, payload: bytes) -> WriteOutcome:
+        if self._is_for_standby(seq):
+            outcome = self._standby.write(seq, payload)
+            self.has_failed_over |= outcome is WriteOutcome.OK
+            return outcome
 
-    def _await(self, condition: Callable[[], bool], timeout: float) -> None:
-        is_met = self._wait(condition, timeout)
-        self.raise_mistake()
+        outcome = WriteOutcome.INFO
+        try:
+            outcome = self._primary.write(seq, payload)
+        finally:
+            is_up = outcome is WriteOutcome.OK
+            self._trusted_until = clock.now() + self._silence if is_up else -math.inf
+        return outcome
 
-        if not is_met:
-            name = self._store.name
-            counts = f"{len(self._ledger.acknowledged())} of {len(self._ledger.attempts)}"
-            raise Inconclusive(
-                f"{name} does not accept writes before the fault: {counts} were acknowledged; {self.last_failure}",
-                remedy="call writes on the primary, and enter its block before that of the fault",
-            )
+    def read(self) -> list[Record]:
+        return (self._standby if self.has_failed_over else self._primary).read()
+
+    def _is_for_standby(self, seq: int) -> bool:
+        active = [event for event in self._events if event.fault.undone is None]
+        if self.has_failed_over or any(event.loses_cluster for event in active):
+            return True
+
+        # The primary may return, so it gets every other write.
+        return bool(active) and clock.now() > self._trusted_until and seq % 2 == 1

@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from itertools import groupby
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import clock
-from pytest_k8sha.experiments.probes.summary import WINDOWS_KEPT, clause_data, fault_data
+from pytest_k8sha.experiments.probes.summary import WINDOWS_KEPT, clause_data, fault_data, summary
 from pytest_k8sha.experiments.writes.verdict import regular_gap
 
 if TYPE_CHECKING:
     from pytest_k8sha.experiments.probes.interval import Interval
-    from pytest_k8sha.experiments.probes.outage import Fault, Judgement
+    from pytest_k8sha.experiments.probes.outage import Fault, Judgement, Outage
+    from pytest_k8sha.experiments.probes.source import Source
     from pytest_k8sha.experiments.writes.read_back import Comparison
 
 
@@ -45,6 +47,11 @@ class WritesTimeline:
             "read_at": self._since_start(comparison.read_at),
             "lost_spans": self._lost_spans(comparison)[:WINDOWS_KEPT],
         }
+
+    def add_outage(self, source: Source, outage: Outage) -> None:
+        data = summary(source, replace(outage, began=self._began), source.name)
+        self.data["figures"] |= data["figures"]
+        self.data |= {key: data[key] for key in ("timeout", "windows", "windows_all")}
 
     def add_pause(self, pause: Interval) -> None:
         self.data["figures"]["write_pause"] = [round(pause.lo, 2), round(pause.hi, 2)]

@@ -1,19 +1,20 @@
-"""The objective of `Cluster.writes`, and whether a comparison meets it."""
+"""Whether the writes that were read back meet the objective of `Cluster.writes`."""
 
 from __future__ import annotations
 
-import re
-from collections.abc import Sequence
+import math
+from collections.abc import Callable, Sequence
 from itertools import pairwise
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core import durations
 from pytest_k8sha.core.assertions.blocks import ObjectiveMissed
-from pytest_k8sha.core.errors import Inconclusive, UsageError
+from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.experiments.probes.interval import Interval
 from pytest_k8sha.experiments.probes.objective import Clause
 from pytest_k8sha.experiments.probes.outage import Fault, Judgement, span
+from pytest_k8sha.experiments.writes.objective import WriteCount
+from pytest_k8sha.experiments.writes.queues import DUPLICATES, REORDERING
 
 if TYPE_CHECKING:
     from pytest_k8sha.experiments.writes.read_back import Comparison
@@ -27,42 +28,9 @@ _REGULAR_PERIODS = 10
 _RECENT = 2.0
 """The seconds of writes that show how regular they were before a fault."""
 
-_RPO = re.compile(r"\s*(?i:rpo)\s*(?P<relation><=|<)\s*(?P<duration>.+?)\s*")
-
-
-class WriteCount(Clause):
-    """A clause that allows no write of some kind."""
-
-    @property
-    def unit(self) -> str:
-        return "writes"
-
-
-NO_LOSS = WriteCount("lost_writes", "<=", 0, "no lost write")
 NO_CORRUPTION = WriteCount("corrupt_writes", "<=", 0, "no corrupt or duplicate write")
+IN_ORDER = WriteCount("reordered_writes", "<=", 0, "no write out of order")
 AVAILABLE = Clause("outages", "<=", 0, "writes work during the fault")
-
-
-def parse_objective(text: str | None) -> Clause:
-    """Parses an objective such as ``rpo <= 5s``. None allows no loss. Raises `UsageError`."""
-    if text is None:
-        return NO_LOSS
-
-    match = _RPO.fullmatch(str(text))
-    limit = durations.seconds(match["duration"]) if match else None
-    if match is None or limit is None or (limit == 0 and match["relation"] == "<"):
-        raise UsageError(
-            "the objective of the writes is invalid",
-            value=text,
-            remedy='write it as "rpo <= 5s", or leave it out to allow no lost write; '
-            "downtime and recovery are objectives of cluster.traffic",
-        )
-
-    if limit == 0:
-        return NO_LOSS
-
-    relation = match["relation"]
-    return Clause("rpo", relation, limit, f"rpo {relation} {match['duration']}")
 
 
 def regular_gap(rate: float) -> float:
@@ -99,14 +67,20 @@ def rpo_of(comparison: Comparison, faults: Sequence[Fault]) -> Interval:
     if not open_faults:
         return loss.rpo(Interval.exactly(last_lost))
 
+    # Faults can overlap. Each one that began before a later write survived may be the cause.
+    later = [loss.attempts[seq] for seq in loss.ok if loss.attempts[seq].invoked > last_lost]
+    resumed = min((attempt.invoked for attempt in later), default=math.inf)
+    causes = [fault for fault in open_faults if fault.start < resumed] or open_faults[:1]
+    first = span(causes[0])
+    last = span(causes[-1])
+
     # An injection can take long to confirm. It had its effect soon after the last lost write.
-    injection = span(open_faults[0])
-    latest = min(injection.hi, last_lost + _REGULAR_GAP)
-    return loss.rpo(Interval(injection.lo, max(injection.lo, latest)))
+    latest = min(last.hi, last_lost + _REGULAR_GAP)
+    return loss.rpo(Interval(first.lo, max(last.lo, latest)))
 
 
 def judge_loss(objective: Clause, comparison: Comparison, rpo: Interval) -> list[Judgement]:
-    """Judges the objective. No objective allows corrupt or duplicate writes, which get a judgement if there are any."""
+    """Judges the objective. Corrupt, duplicate and reordered writes get a judgement if there are any."""
     loss = comparison.loss
     value = rpo if objective.figure == "rpo" else Interval.exactly(len(loss.lost))
     verdict = objective.judge(value)
@@ -129,8 +103,18 @@ def judge_loss(objective: Clause, comparison: Comparison, rpo: Interval) -> list
             f"{len(loss.corrupt)} {total} have another value on {comparison.source}, "
             f"and {len(loss.duplicate)} are stored more than once"
         )
+        if loss.duplicate:
+            reason += f'; if clients tolerate that, add "{DUPLICATES}" to allow=[…]'
         count = Interval.exactly(altered)
         judgements.append(Judgement(NO_CORRUPTION, count, Verdict.FAILED, reason))
+
+    if comparison.reordered:
+        reason = (
+            f"{len(comparison.reordered)} {total} were delivered after a later one on {comparison.source}; "
+            f'if clients tolerate that, add "{REORDERING}" to allow=[…]'
+        )
+        count = Interval.exactly(len(comparison.reordered))
+        judgements.append(Judgement(IN_ORDER, count, Verdict.FAILED, reason))
     return judgements
 
 
@@ -165,3 +149,19 @@ def enforce(judgements: Sequence[Judgement]) -> None:
     for judgement in judgements:
         if judgement.verdict is not Verdict.PASSED:
             raise Inconclusive(judgement.reason)
+
+
+def enforce_all(steps: Sequence[Callable[[], None]]) -> None:
+    """Runs each step. Raises the first failure, or else the first `Inconclusive`, with the others as its notes."""
+    errors: list[Exception] = []
+    for step in steps:
+        try:
+            step()
+        except (AssertionError, Inconclusive) as error:
+            errors.append(error)
+
+    errors.sort(key=lambda error: isinstance(error, Inconclusive))
+    for other in errors[1:]:
+        errors[0].add_note(str(other))
+    if errors:
+        raise errors[0]

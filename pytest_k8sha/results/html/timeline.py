@@ -162,6 +162,11 @@ class Timeline:
         """Whether it shows continuous writes, also if they could not be read back."""
         return self.writes is not None or self.acknowledged_spans is not None
 
+    @property
+    def has_outages(self) -> bool:
+        """Whether outages were measured. For writes, that takes an objective such as ``recovery <= 10s``."""
+        return not self.is_of_writes or "downtime" in self.figures
+
     def describe(self, clause: Clause) -> str:
         """Returns a text such as ``recovery <= 10s: passed ([1.9, 2.1] s)``."""
         return f"{clause.text[:80]}: {clause.verdict} ({self.outcome_of(clause)})"
@@ -174,7 +179,8 @@ class Timeline:
 
     def outcome_of(self, clause: Clause) -> str:
         """Returns what was measured for one of its clauses."""
-        if not self.is_of_writes:
+        is_about_data = clause.unit == "writes" or clause.figure in {"rpo", "outages"}
+        if not (self.is_of_writes and is_about_data):
             return clause.measured
         if self.writes is None:
             return "not read back"
@@ -184,7 +190,8 @@ class Timeline:
             return self.write_pause
         if clause.unit == "writes":
             # The clause for one member of a database has its own count.
-            state = "lost" if clause.figure == "lost_writes" else "altered"
+            states = {"lost_writes": "lost", "reordered_writes": "out of order"}
+            state = states.get(clause.figure, "altered")
             outcome = f"{interval(clause.value, '')} {total} {state}"
         else:
             outcome = f"{clause.measured}, {self.writes.lost:,} {total} lost"

@@ -114,12 +114,11 @@ class _Drawing:
         self._picture.labels.append(Label(LEFT, self._y + 11, _caption(line), kind="tl-small"))
         self._y += 16
 
+        if line.has_outages:
+            self._service(line)
         if line.is_of_writes:
             self._writes(line)
-            self._objective(line)
-            return
 
-        self._service(line)
         self._clusters(line)
         self._objective(line)
         if line.most:

@@ -11,9 +11,9 @@ import pytest
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.drills import database_ledger
-from pytest_k8sha.drills.database_ledger import DatabaseStore, LeaderStore
 from pytest_k8sha.drills.outage_causes.database_causes import DatabaseSearch, no_primary
 from pytest_k8sha.drills.spec import Ledger
+from pytest_k8sha.experiments.databases.write_store import temporary_store
 from pytest_k8sha.experiments.writes.data_loss.writes import WriteOutcome
 from tests.unit.experiments.databases.fakes import World, primary, replica
 
@@ -57,12 +57,7 @@ def test_the_shards_of_one_database_are_written_in_turn(world, stack):
     for number in range(2):
         world.pod(f"cart-{number}", primary(shard=str(number)))
         world.servers[f"cart-{number}"].replicates = False
-    store = DatabaseStore(
-        [
-            LeaderStore(s, stack)
-            for s in database_ledger.find(world.discover(), Ledger(database=True))
-        ]
-    )
+    store = stack.enter_context(database_ledger.opened(world.discover(), Ledger(database=True)))
     assert [store.write(seq, b"") for seq in range(4)] == [WriteOutcome.OK] * 4
     assert [[record.seq for record in shard.read()] for shard in store.shards] == [[0, 2], [1, 3]]
     assert (str(store), len(store.read())) == ("the 2 shards of Toy shop/cart", 4)
@@ -74,7 +69,7 @@ def test_a_replica_that_would_accept_a_write_gets_none(world, stack):
     world.pod("orders-0", writable)
     world.pod("orders-1", primary())
     old = world.servers["orders-1"]
-    store = LeaderStore(world.discover()[0], stack)
+    store = stack.enter_context(temporary_store(world.discover()[0]))
     for member in (writable, old):
         member.accepts_writes, member.replicates = True, False
     assert store.write(1, b"") is WriteOutcome.OK
@@ -88,16 +83,16 @@ def test_a_replica_that_would_accept_a_write_gets_none(world, stack):
 def test_the_ledger_knows_when_there_is_no_primary(world, stack):
     world.pod("orders-0", primary())
     world.pod("orders-1", replica())
-    store = LeaderStore(world.discover()[0], stack)
-    assert no_primary(store.database, store.members()) is None
+    store = stack.enter_context(temporary_store(world.discover()[0]))
+    assert no_primary(store.database, store.statuses()) is None
     world.servers["orders-0"].status = None
     assert store.write(1, b"") is WriteOutcome.FAIL
-    assert no_primary(store.database, store.members()).message == (
+    assert no_primary(store.database, store.statuses()).message == (
         "no member reports that it is the primary; orders-0 could not be asked (wrong password); orders-1 is a replica"
     )
     world.servers["orders-1"].status = primary().status
     assert store.write(2, b"") is WriteOutcome.OK
-    assert no_primary(store.database, store.members()) is None
+    assert no_primary(store.database, store.statuses()) is None
 
 
 def test_a_slow_search_does_not_delay_the_diagnosis_and_the_next_one_gets_its_result(world):

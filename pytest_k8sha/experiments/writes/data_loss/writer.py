@@ -32,12 +32,6 @@ MIN_WRITES = 10
 
 MAX_THREADS = 256
 
-_DETAILS = {
-    WriteOutcome.OK: "",
-    WriteOutcome.FAIL: "the write was refused",
-    WriteOutcome.INFO: "the write was not acknowledged",
-}
-
 
 class Writer(Protocol):
     """A store that payloads are written to, each under a number of its own, and read back from."""
@@ -113,7 +107,7 @@ class LedgerWriter:
     def __exit__(self, kind: object, error: BaseException | None, at: object) -> None:
         self.stop()
         if error is None:
-            self._raise_failure()
+            self.raise_failure()
 
     def halt(self) -> None:
         """Starts no more writes. Those in flight continue: see `stop`."""
@@ -164,7 +158,7 @@ class LedgerWriter:
             return len(times) >= count and max(times) - min(times) >= seconds
 
         is_met = self._wait(is_long_enough, seconds + timeout)
-        self._raise_failure()
+        self.raise_failure()
         if is_met:
             return
 
@@ -195,7 +189,7 @@ class LedgerWriter:
 
         def is_complete() -> bool:
             # The read comes first, so that the ledger has each write that the store has.
-            records = self._read(read or self.store.read, timeout)
+            records = read_back(read or self.store.read, timeout)
             loss = self.ledger.with_outcomes_of(known).compare(records, inject=inject)
 
             # A write that is in flight may be stored in part.
@@ -204,15 +198,6 @@ class LedgerWriter:
 
         wait_at_most(is_complete, timeout=catch_up)
         return losses[-1]
-
-    def _read(self, read: Callable[[], list[Record]], timeout: float) -> list[Record]:
-        try:
-            return eventually(
-                read, what="the writes are read back", timeout=timeout, accept=lambda _: True
-            )
-        except WaitTimeout as error:
-            problem = f"the writes could not be read back within {timeout:g} s: {error.last}"
-            raise Inconclusive(_joined(problem, overload())) from None
 
     def _wait(self, condition: Callable[[], bool], timeout: float) -> bool:
         """Returns whether the condition is met in time. An error that ends the writes ends the wait too."""
@@ -224,7 +209,8 @@ class LedgerWriter:
             growth=1.0,
         )
 
-    def _raise_failure(self) -> None:
+    def raise_failure(self) -> None:
+        """Raises an error if one has ended the writes."""
         if self._failure is not None:
             raise Inconclusive(f"the ledger's writer failed: {self._failure}") from self._failure
 
@@ -272,7 +258,8 @@ class LedgerWriter:
             sent = clock.now()  # the ledger has been synced, which is not the store's time
             try:
                 attempt.outcome = self.store.write(attempt.seq, attempt.payload)
-                detail = _DETAILS.get(attempt.outcome, _DETAILS[WriteOutcome.INFO])
+                is_known = isinstance(attempt.outcome, WriteOutcome)
+                detail = (attempt.outcome if is_known else WriteOutcome.INFO).failure
             except self._unavailable as error:
                 detail = str(error).partition("\n")[0] or type(error).__name__
 
@@ -303,6 +290,17 @@ def writing(
         LedgerWriter(ledger, store, rate=rate, threads=threads) as writer,
     ):
         yield writer
+
+
+def read_back(read: Callable[[], list[Record]], timeout: float) -> list[Record]:
+    """Reads a store that may still be recovering. Raises `Inconclusive` after ``timeout`` seconds."""
+    try:
+        return eventually(
+            read, what="the writes are read back", timeout=timeout, accept=lambda _: True
+        )
+    except WaitTimeout as error:
+        problem = f"the writes could not be read back within {timeout:g} s: {error.last}"
+        raise Inconclusive(_joined(problem, overload())) from None
 
 
 def threads_for(rate: float, timeout: float) -> int:

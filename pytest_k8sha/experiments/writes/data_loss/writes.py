@@ -5,6 +5,14 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import StrEnum
 
+from pytest_k8sha.core.errors import K8shaError
+
+
+class StoreUnavailable(K8shaError):
+    """A write was not acknowledged, or a read has no result. The message is the reason."""
+
+    retryable = True
+
 
 class WriteOutcome(StrEnum):
     """The outcome of an attempt to write. Only an explicit response of the store counts; everything else is *info*.
@@ -24,6 +32,12 @@ class WriteOutcome(StrEnum):
     OK = "ok"
     FAIL = "fail"
     INFO = "info"
+
+    @property
+    def failure(self) -> str:
+        """Describes a write that was not acknowledged. Empty for *ok*."""
+        texts = {"fail": "the write was refused", "info": "the write was not acknowledged"}
+        return texts.get(self, "")
 
 
 @dataclass

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from contextlib import ExitStack, contextmanager
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
@@ -15,10 +15,10 @@ from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.drills.database_ledger import LeaderStore
 from pytest_k8sha.experiments.databases import operators
 from pytest_k8sha.experiments.databases.concurrent_writes import ConcurrentWrites
 from pytest_k8sha.experiments.databases.database import SplitBrain
+from pytest_k8sha.experiments.databases.write_store import temporary_store
 from pytest_k8sha.experiments.probes.interval import Interval
 from pytest_k8sha.experiments.writes.data_loss.writes import Record, WriteOutcome
 
@@ -114,8 +114,7 @@ def test_exactly_one_primary_is_required() -> None:
 
 def test_a_drill_writes_to_the_primary_and_cleans_up() -> None:
     cart = Cart()
-    with ExitStack() as stack:
-        store = LeaderStore(discovered(cart), stack)
+    with temporary_store(discovered(cart)) as store:
         assert store.write(1, b"") is WriteOutcome.OK
         assert store.read() == [Record(1, b"")]
     assert (cart.tables, cart.connections) == ({}, [])

@@ -11,7 +11,6 @@ from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.experiments.databases.selection import database_of
 from pytest_k8sha.experiments.databases.write_store import DatabaseStore
 from pytest_k8sha.experiments.writes.data_loss.writes import WriteOutcome
-from pytest_k8sha.experiments.writes.store import StoreUnavailable
 
 
 class FakeDatabase:
@@ -56,15 +55,26 @@ CLUSTER = SimpleNamespace(name="east", resource=lambda _, kind: RESOURCES[kind])
 
 def test_writes_follow_a_failover() -> None:
     database = FakeDatabase("db-0", "db-1")
-    store = DatabaseStore("east", database, "table")
+    store = DatabaseStore(database, "table")
     store.write(1, b"")
 
     database.primary = "db-1"
-    with pytest.raises(StoreUnavailable):
-        store.write(2, b"")
+    assert store.write(2, b"") is WriteOutcome.OK
+
+    assert database.rows == {"db-0": [1], "db-1": [2]}
+
+
+def test_writes_reach_a_pod_with_a_new_name() -> None:
+    database = FakeDatabase("db-old")
+    store = DatabaseStore(database, "table")
+    store.write(1, b"")
+
+    database.rows = {"db-new": []}
+    database.primary = "db-new"
+    store.write(2, b"")
     store.write(3, b"")
 
-    assert database.rows == {"db-0": [1], "db-1": [3]}
+    assert database.rows == {"db-new": [3]}
 
 
 def test_a_custom_resource_selects_the_database_in_its_pods() -> None:

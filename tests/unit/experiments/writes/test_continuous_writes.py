@@ -4,9 +4,7 @@ from __future__ import annotations
 
 import json
 import threading
-from collections.abc import Iterator
-from contextlib import closing, contextmanager, nullcontext, suppress
-from dataclasses import dataclass, field
+from contextlib import closing, nullcontext, suppress
 from types import SimpleNamespace
 from typing import Any
 
@@ -16,120 +14,19 @@ from pytest_k8sha.clusters.kube.streaming.execute import ExecResult
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.assertions import blocks
 from pytest_k8sha.core.errors import ClusterLost, Inconclusive, UsageError
-from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.experiments.databases.write_store import temporary_store
 from pytest_k8sha.experiments.probes.fault_events import announced
 from pytest_k8sha.experiments.probes.outage import Fault
 from pytest_k8sha.experiments.writes import continuous, replication, verdict
-from pytest_k8sha.experiments.writes.calls import StoreCalls
 from pytest_k8sha.experiments.writes.data_loss.ledger import Ledger
 from pytest_k8sha.experiments.writes.data_loss.writer import LedgerWriter
-from pytest_k8sha.experiments.writes.data_loss.writes import WriteOutcome
+from pytest_k8sha.experiments.writes.data_loss.writes import StoreUnavailable, WriteOutcome
 from pytest_k8sha.experiments.writes.functions import Entries, FunctionStore, require_function
 from pytest_k8sha.experiments.writes.result import Writes
-from pytest_k8sha.experiments.writes.store import StoreUnavailable
-
-
-@dataclass(eq=False)
-class Site:
-    """Stands for a cluster with an application. The last ``lag`` writes have not reached its replica."""
-
-    name: str
-    replica: Site | None = None
-    is_writable: bool = True
-    is_up: bool = True
-    lag: int = 0
-    data: dict[str, str] = field(default_factory=dict)
-    backlog: list[str] = field(default_factory=list)
-    lock: threading.Lock = field(default_factory=threading.Lock)
-
-    def write(self, key: str, value: str) -> None:
-        with self.lock:
-            waits_in_vain = self.replica and not self.replica.is_up and not self.lag
-            if not (self.is_up and self.is_writable) or waits_in_vain:
-                raise ConnectionError
-
-            self.data[key] = value
-            self.backlog.append(key)
-            while self.replica and len(self.backlog) > self.lag:
-                oldest = self.backlog.pop(0)
-                self.replica.data[oldest] = self.data[oldest]
-
-    def read(self) -> dict[str, str]:
-        if not self.is_up:
-            raise ConnectionError
-        return self.data.copy()
-
-    @contextmanager
-    def frozen(self) -> Iterator[None]:
-        self.is_up = False
-        yield
-        self.is_up = True
-
-    @contextmanager
-    def lost(self, *, whole: bool = True) -> Iterator[None]:
-        with announced(self.name, "lost", loses_cluster=whole) as event:
-            with self.lock:
-                self.is_up = False
-            event.injected()
-            yield
-            event.before_undo()
-
-            self.is_up = True
-            if self.replica:
-                self.replica.data.update(self.data.copy())
-
-
-class Pair:
-    """A primary and its standby."""
-
-    def __init__(self) -> None:
-        self.west = Site("west", is_writable=False)
-        self.east = Site("east", self.west)
-        self.judge = Judge()
-        self.is_reached = True
-        self.freeze: Any = self.west.frozen
-
-    def writes(
-        self, write: Any = Site.write, read: Any = Site.read, standby: bool = True, **options: Any
-    ) -> Writes:
-        entries = Entries()
-        east = FunctionStore(self.east, write, read, entries)
-        west = FunctionStore(self.west, write, read, entries) if standby else None
-        setup = continuous.WritesSetup(east, west, self, lambda: None, self.freeze)
-
-        options = {"objective": None, "rate": 200, "timeout": 1.0} | options
-        return Writes(nullcontext(setup), self.judge, **options)
-
-    def running(self) -> nullcontext[None]:
-        """With `crashes` and `doubt`, stands for the watch of the faults."""
-        return nullcontext()
-
-    def crashes(self) -> list[str]:
-        return []
-
-    def doubt(self, subject: str) -> str:
-        return "" if self.is_reached else f"nothing has reached {subject}"
-
-    def fail_over(self, writes: Writes) -> Writes:
-        with writes, self.east.lost():
-            self.west.is_writable = True
-        return writes
-
-    def restart(self) -> None:
-        with announced("east", "restart", lasts=False) as event:
-            event.injected()
-
-    def verdicts(self) -> dict[str, str]:
-        [timeline] = self.judge.timelines
-        return {clause["figure"]: clause["verdict"] for clause in timeline["objective"]}
-
-
-@pytest.fixture
-def pair(monkeypatch: pytest.MonkeyPatch) -> Pair:
-    monkeypatch.setattr(continuous, "HISTORY", 0.05)
-    monkeypatch.setattr(replication, "SHORTEST_FREEZE", 0.05)
-    return Pair()
+from pytest_k8sha.experiments.writes.store import TimedStore
+from tests.unit.experiments.databases.fakes import World, primary, replica
+from tests.unit.experiments.writes.sites import Pair, Site
 
 
 def store_with(write: Any = Site.write, read: Any = Site.read) -> FunctionStore:
@@ -195,7 +92,7 @@ def test_a_standby_that_cannot_be_frozen_needs_other_evidence(
     pair: Pair, monkeypatch: pytest.MonkeyPatch, objective: str, is_reported: bool, expected: str
 ) -> None:
     pair.freeze = None
-    monkeypatch.setattr(FunctionStore, "waits_for_another_cluster", lambda _: is_reported)
+    monkeypatch.setattr(replication, "_member_count", lambda _: int(is_reported))
 
     with suppress(Inconclusive):
         pair.fail_over(pair.writes(objective=objective))
@@ -400,20 +297,37 @@ def test_a_fault_that_misses_the_store_is_inconclusive(pair: Pair) -> None:
 
 
 @pytest.mark.parametrize(
-    ("leader", "is_graceful", "expected"),
-    [("db-1", False, "failed"), ("db-1", True, "passed"), ("db-0", False, "passed")],
-    ids=["failover", "switchover", "restart"],
+    ("leaders", "is_graceful", "expected"),
+    [
+        (["db-1"], False, "failed"),
+        (["db-1", "db-0"], False, "failed"),
+        (["db-1"], True, "passed"),
+        (["db-0"], False, "passed"),
+    ],
+    ids=["failover", "failover and back", "switchover", "restart"],
 )
 def test_an_asynchronous_database_fails_only_a_failover(
-    pair: Pair, monkeypatch: pytest.MonkeyPatch, leader: str, is_graceful: bool, expected: str
+    pair: Pair,
+    monkeypatch: pytest.MonkeyPatch,
+    leaders: list[str],
+    is_graceful: bool,
+    expected: str,
 ) -> None:
-    leaders = iter(["db-0", leader])
-    monkeypatch.setattr(FunctionStore, "leader", lambda _: next(leaders))
-    monkeypatch.setattr(FunctionStore, "asynchronous_setting", lambda _: "min_acks is 0")
+    world = World(monkeypatch)
+    world.pod("db-0", primary())
+    world.pod("db-1", replica())
 
-    with suppress(AssertionError), pair.writes(standby=False), announced("east", "fault") as event:
-        event.is_graceful = is_graceful
-        event.injected()
+    with temporary_store(world.discover()[0]) as store:
+        setup = continuous.WritesSetup(TimedStore("east", store, 5.0), None, pair, lambda: None)
+        writes = Writes(nullcontext(setup), pair.judge, objective=None, rate=200, timeout=5.0)
+        with suppress(AssertionError), writes:
+            for leader in leaders:
+                with announced("east", "fault") as event:
+                    for name, member in world.servers.items():
+                        member.status = (primary() if name == leader else replica()).status
+                    event.is_graceful = is_graceful
+                    event.injected()
+                    event.before_undo()
 
     assert pair.verdicts() == {"lost_writes": expected}
 
@@ -435,7 +349,19 @@ def test_writes_that_never_start_fail_the_test(pair: Pair) -> None:
         blocks.require_entered()
 
 
-@pytest.mark.parametrize("objective", ["", "rpo <= 5", "rpo >= 5s", "rpo < 0s", "downtime <= 5s"])
+@pytest.mark.parametrize(
+    "objective",
+    [
+        "",
+        "rpo <= 5",
+        "rpo >= 5s",
+        "rpo < 0s",
+        "rpo <= 1s, rpo <= 2s",
+        "rpo <= 1s, downtime <= 5",
+        "downtime <= 0s",
+        "p99 < 20s",
+    ],
+)
 def test_an_invalid_objective_is_refused(pair: Pair, objective: str) -> None:
     with pytest.raises(UsageError):
         pair.writes(objective=objective)
@@ -453,7 +379,7 @@ def test_keys_and_values_may_be_bytes() -> None:
     entries = Entries()
     key, value = entries.add(1, b"payload")
 
-    [record] = entries.records({key.encode(): value.encode()})
+    [record] = entries.records([(key.encode(), value.encode())])
 
     assert (record.seq, record.payload) == (1, b"payload")
 
@@ -476,8 +402,10 @@ def test_a_returned_failure_is_no_acknowledgement(result: object) -> None:
 def test_a_call_that_hangs_is_given_up() -> None:
     released = threading.Event()
 
+    store = TimedStore("east", store_with(read=lambda _: released.wait()), timeout=0.01)
+
     with pytest.raises(StoreUnavailable):
-        StoreCalls().call(released.wait, 0.01)
+        store.read()
 
     released.set()
 
@@ -488,10 +416,7 @@ def test_read_must_return_a_mapping_or_pairs(data: object) -> None:
         store_with(read=lambda _: data).read()
 
 
-async def asynchronous_read(_: object) -> None: ...
-
-
-@pytest.mark.parametrize("read", [None, {}, lambda: None, asynchronous_read])
+@pytest.mark.parametrize("read", [None, {}, lambda: None])
 def test_an_unusable_function_is_refused(read: object) -> None:
     with pytest.raises(UsageError):
         require_function(read, "read", "cluster")

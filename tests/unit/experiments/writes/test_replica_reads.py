@@ -16,6 +16,7 @@ from pytest_k8sha.experiments.probes.fault_events import announced
 from pytest_k8sha.experiments.writes import continuous
 from pytest_k8sha.experiments.writes.functions import Entries, FunctionStore
 from pytest_k8sha.experiments.writes.result import Writes
+from pytest_k8sha.experiments.writes.store import TimedStore
 
 PORTS = [{"port": 80, "targetPort": 8080}]
 TARGETS = {
@@ -68,7 +69,7 @@ def restart_second_pod(monkeypatch):
 
         store = FunctionStore(cluster, write, lambda cluster: data(cluster).copy(), Entries())
         watch = SimpleNamespace(running=nullcontext, doubt=lambda _: "")
-        setup = continuous.WritesSetup(store, None, watch, lambda: None)
+        setup = continuous.WritesSetup(TimedStore("east", store, 3.0), None, watch, lambda: None)
         writes = Writes(nullcontext(setup), Judge(), objective=None, rate=50, timeout=3.0)
         with writes, announced("east", "restart", lasts=False) as event:
             event.injected()
