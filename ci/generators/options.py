@@ -31,6 +31,7 @@ EXPERIMENT_PARTS: dict[str, type[BaseModel]] = {
     "Experiment `pods`": selection.Pods,
     "Experiment `from`": OtherSide,
     "Experiment `calls`": experiment.Calls,
+    "Experiment `cluster`": experiment.WholeCluster,
     "Experiment `manifest`": experiment.Manifest,
     "Experiment `measure`": experiment.Measure,
 }

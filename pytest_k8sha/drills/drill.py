@@ -74,8 +74,15 @@ class Drill:
         return Impact.parse(self.spec.impact)
 
     @property
+    def has_failover_plan(self) -> bool:
+        return bool(self.failover or self.spec.failover)
+
+    @property
     def fails_over(self) -> bool:
-        """Whether a step uses the failover plan."""
+        """Whether a step uses the failover plan, or loses a cluster to which its mechanism may react."""
+        loses_cluster = any(experiment.spec.cluster for experiment in self.experiments.values())
+        if loses_cluster and self.has_failover_plan:
+            return True
         return any(
             step.switch or isinstance(step.experiment, SiteLoss) for _, step in walk(self.spec)
         )

@@ -38,8 +38,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.experiments.failover import plan as failover_plan
 
 STEADY_STATE_KINDS = ("wait", "query", "verify", "command", "manual")
-_PROVIDER_ACTIONS = frozenset({"stop", "stop-kubelet", "container-kill", "freeze"})
-"""The faults that act on processes or machines, which only the cluster's provider can reach."""
 _SHELL_OPERATORS = frozenset({"|", "&&", "||", ">", ">>"})
 
 
@@ -117,7 +115,7 @@ class StepValidation:
 
     def _members(self) -> list[str]:
         """Returns the members of the failover plan. Raises `UsageError` unless each may be disrupted."""
-        if not (self.drill.failover or self.drill.spec.failover):
+        if not self.drill.has_failover_plan:
             raise UsageError("this needs a failover plan", remedy="add `failover: FILE`")
 
         members = self._plan.names if self._plan else list(self.drill.clusters)
@@ -246,8 +244,10 @@ class StepValidation:
             raise UsageError(f"the file has {len(experiments)} experiments", remedy=remedy)
 
         experiment = self.drill.experiments[location] = experiments[0]
-        if experiment.spec.members or experiment.spec.action in _PROVIDER_ACTIONS:
+        if experiment.spec.needs_provider:
             self._need_provider(step.cluster, f"the fault '{experiment.title}'")
+        if experiment.spec.cluster and self.drill.has_failover_plan:
+            self._members()  # the mechanism may move the service, and the drill moves it back
 
     def _site_loss(self, cluster: str, part: str) -> None:
         members = self._members()

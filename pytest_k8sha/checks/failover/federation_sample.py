@@ -22,11 +22,10 @@ from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.model import ObjectRef, Verdict, nonce
 from pytest_k8sha.core.wait import parallel_map
-from pytest_k8sha.experiments.failover.plan import FailoverMember, Loss
 from pytest_k8sha.experiments.failover.scenarios import cluster_faults
+from pytest_k8sha.experiments.failover.scenarios.cluster_faults import ClusterPart
 from pytest_k8sha.experiments.faults.engine import Observation
-from pytest_k8sha.experiments.faults.engine import Plan as FaultPlan
-from pytest_k8sha.experiments.faults.spec import COMPONENTS, ExperimentSpec
+from pytest_k8sha.experiments.faults.spec import COMPONENTS
 from pytest_k8sha.experiments.federation.engines import ClusterOverride, customize_for_cluster
 from pytest_k8sha.experiments.federation.hub import Feature, HubEngine, Placement, members_of
 from pytest_k8sha.experiments.federation.propagation import (
@@ -41,6 +40,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.core.verdicts.judge import Judge
+    from pytest_k8sha.experiments.faults.experiment import Experiment
     from pytest_k8sha.experiments.federation.engines import FederationEngine
     from pytest_k8sha.experiments.federation.plan import Plan
 
@@ -266,39 +266,16 @@ def judge_time(
     return after.bounded
 
 
-class _PlannedOutage(cluster_faults.SiteEngine):
-    """An outage by the commands of the federation plan. It counts while the cluster's API does not answer."""
-
-    def steady(self, order: ExperimentSpec) -> Observation:  # noqa: ARG002 - part of the Protocol
-        return self._api(should_answer=True)
-
-    def observe(self, plan: FaultPlan) -> Observation:  # noqa: ARG002 - part of the Protocol
-        return self._api(should_answer=False)
-
-    def _api(self, *, should_answer: bool) -> Observation:
-        try:
-            self._cluster.client.request("GET", "/api/v1/namespaces/kube-system", timeout=3.0)
-        except (TransportError, ApiError) as error:
-            is_down = isinstance(error, TransportError) or error.status >= 500
-            # Another error, such as 403, is evidence neither of a working API nor of an outage.
-            as_expected = not should_answer if is_down else None
-            return Observation(as_expected, f"the API of {self._cluster.name}: {error}")
-        return Observation(should_answer, f"the API of {self._cluster.name} answers")
-
-
-def outage(cluster: ConnectedCluster, plan: Plan) -> cluster_faults.ClusterLossExperiment:
+def outage(cluster: ConnectedCluster, plan: Plan) -> Experiment:
     """Returns the experiment that takes a cluster down. Raises `NotEvaluated` if nothing can do that."""
     title = f"the loss of cluster {cluster.name}"
-    folder = Path.cwd()
     commands = plan.outages.get(cluster.name)
     if commands is not None:
-        part = cluster_faults.ClusterPart("cluster", title, actions=("path",))
-        loss = Loss(lose=commands.lose, restore=commands.restore, shows=cluster.client.server)
-        experiment = cluster_faults.experiment(
-            cluster, FailoverMember(priority=1, path=loss), part, folder
+        is_reachable = partial(_api_answers, cluster)
+        fault = cluster_faults.by_commands(
+            commands.lose, commands.restore, Path.cwd(), is_reachable
         )
-        experiment.engine = _PlannedOutage(cluster, part, {"path": loss}, folder)
-        return experiment
+        return cluster_faults.experiment(cluster, ClusterPart("cluster", title), {"path": fault})
 
     if cluster.provider.faults(cluster.state) is None:
         remedy = f"add outages: {{{cluster.name}: {{lose: COMMAND, restore: COMMAND}}}} to the federation plan"
@@ -306,5 +283,14 @@ def outage(cluster: ConnectedCluster, plan: Plan) -> cluster_faults.ClusterLossE
             f"k8sha cannot stop cluster {cluster.name}, which it did not create", remedy=remedy
         )
 
-    part = cluster_faults.ClusterPart("cluster", title, COMPONENTS)
-    return cluster_faults.experiment(cluster, FailoverMember(priority=1), part, folder)
+    return cluster_faults.experiment(cluster, ClusterPart("cluster", title, COMPONENTS), {})
+
+
+def _api_answers(cluster: ConnectedCluster) -> Observation:
+    try:
+        cluster.client.request("GET", "/api/v1/namespaces/kube-system", timeout=3.0)
+    except (TransportError, ApiError) as error:
+        is_down = isinstance(error, TransportError) or error.status >= 500
+        # Another error, such as 403, is evidence neither of a working API nor of an outage.
+        return Observation(False if is_down else None, f"the API of {cluster.name}: {error}")
+    return Observation(holds=True, seen=f"the API of {cluster.name} answers")

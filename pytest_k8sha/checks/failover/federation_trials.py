@@ -180,7 +180,7 @@ def lose_member(engine: FederationEngine) -> MemberLoss:
         total = sample.objects[1]["spec"]["replicas"]
         survivors = [name for name in names if name != lost]
         with experiment.running():
-            began, ended = experiment.engine.span
+            began, ended = experiment.report.injected
             moved = measure_arrival(
                 partial(sample.miscount, total, *survivors), began, plan.rto + ended - began
             )

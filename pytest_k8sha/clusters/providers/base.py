@@ -199,7 +199,10 @@ class SupportsFreezeNodes(Protocol):
     """`Faults` that can also stop a whole cluster."""
 
     def freeze_nodes(self) -> None:
-        """Pauses every node until `Faults.heal`. The nodes keep their addresses."""
+        """Pauses every running node. The nodes keep their addresses."""
+
+    def thaw_nodes(self) -> None:
+        """Undoes `freeze_nodes`. A node that was stopped before stays so."""
 
 
 class Process(NamedTuple):

@@ -75,7 +75,7 @@ class ExperimentStep:
         if isinstance(self._step.experiment, SiteLoss):
             from pytest_k8sha.experiments.failover.scenarios import cluster_faults
 
-            part = getattr(cluster_faults, self._step.experiment.lose.upper())
+            part = cluster_faults.PARTS[self._step.experiment.lose]
             loss: Experiment = self._context.environment.failover.experiment(
                 self._cluster.name, part
             )

@@ -147,8 +147,11 @@ class ChaosEngine(Protocol):
     def steady(self, order: ExperimentSpec) -> Observation:
         """Whether the targets are in their steady state, which is required before and after a fault."""
 
-    def inject(self, plan: Plan) -> None:
-        """Starts the fault on the targets of the plan. Need not wait for its effect."""
+    def inject(self, plan: Plan) -> tuple[float, float] | None:
+        """Starts the fault on the targets of the plan. Need not wait for its effect.
+
+        May return the monotonic times between which the fault began, if it knows them better than the call's duration.
+        """
 
     def observe(self, plan: Plan) -> Observation:
         """Whether the fault is in effect. Measure this at each target; do not rely on a controller's status."""

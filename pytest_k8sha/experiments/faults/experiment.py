@@ -101,6 +101,8 @@ class Report:
     notes: dict[str, str] = field(default_factory=dict)
     phases: list[Phase] = field(default_factory=list)
     origin: float = field(default_factory=clock.now)
+    exact_injection: tuple[float, float] | None = None
+    """What the engine knows about `injected`."""
 
     def phase(self, name: str) -> Phase:
         """Returns the phase with this name. Raises KeyError if it was not reached."""
@@ -112,6 +114,9 @@ class Report:
     @property
     def injected(self) -> tuple[float, float]:
         """When the injection began and ended, on the monotonic clock."""
+        if self.exact_injection:
+            return self.exact_injection
+
         phase = self.phase("inject")
         ended = phase.began if phase.ended is None else phase.ended
         return self.origin + phase.began, self.origin + ended
@@ -262,7 +267,7 @@ class Experiment:
         self.report = Report(self.spec.name, self.spec.title)
         self._undone_early = False
         self._nested = []
-        has_pods_as_targets = not (self.spec.spec.members or self.spec.spec.nodes)
+        has_pods_as_targets = self.spec.spec.block not in {"members", "nodes", "cluster"}
         enclosing = running_on(self.cluster) if has_pods_as_targets else []
         self._enclosing = enclosing[-1] if enclosing else None
         require_ceiling(self.cluster)  # before the lock, because creating it changes the cluster
@@ -289,7 +294,7 @@ class Experiment:
 
     @contextmanager
     def announced(
-        self, name: str = "", *, is_block: bool = True, loses_cluster: bool = False
+        self, name: str = "", *, is_block: bool = True
     ) -> Iterator[fault_events.FaultEvent]:
         """Like `running`, and puts the fault on the timelines of the running measurements, under ``name``. After the
         block, the fault stays until they have seen the service recover, or miss its objective.
@@ -300,6 +305,7 @@ class Experiment:
         """
         spec = self.spec.spec
         name = name or f"{self.spec.name}: {self.spec.title}"
+        loses_cluster = spec.cluster is not None and spec.action == "freeze"
         announcement = fault_events.announced(self.cluster.name, name, loses_cluster=loses_cluster)
         with announcement as event, self.running():
             event.lasts = self.lasts
@@ -335,7 +341,8 @@ class Experiment:
 
     def _inject(self, plan: Plan) -> None:
         with self._phase("inject") as phase:
-            self.engine.inject(plan)
+            times = self.engine.inject(plan)
+            self.report.exact_injection = times if isinstance(times, tuple) else None
             phase.said = f"{self.spec.title}: {plan.names}"
 
     def _prove(self, plan: Plan) -> None:

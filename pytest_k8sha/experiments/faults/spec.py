@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Any, Literal, cast
+from typing import Any, Final, Literal, cast
 
 from pydantic import (
     Field,
@@ -48,7 +48,7 @@ RULES = {
 }
 """The risks that the preflight check rejects unless the spec accepts them by name."""
 
-COMPONENTS = ("kube-apiserver", "etcd", "kube-controller-manager", "kube-scheduler")
+COMPONENTS: Final = ("kube-apiserver", "etcd", "kube-controller-manager", "kube-scheduler")
 
 
 class Calls(Model):
@@ -85,6 +85,15 @@ class Calls(Model):
         if self.call and self.from_call:
             raise ValueError("give either `call` or `fromCall`, not both")
         return self
+
+
+class WholeCluster(Model):
+    """The cluster as a whole. Write `cluster: {}`, `blastRadius: 100%` and `accept: [outage]`."""
+
+    components: tuple[
+        Literal["kube-apiserver", "etcd", "kube-controller-manager", "kube-scheduler"], ...
+    ] = Field(COMPONENTS, description="for `kill`: the components to kill, on every member")
+    title: str = Field("", description="the name of the fault in reports")
 
 
 class Measure(Model):
@@ -182,6 +191,10 @@ ACTIONS: dict[str, dict[str, str]] = {
         "status": "HTTP and gRPC calls are answered with the error `status`",
         "drop-response": "the server handles the call, and its response is lost",
     },
+    "cluster": {
+        "freeze": "every process of every node is paused, on kind; the nodes return with their memory and disks",
+        "kill": "SIGKILL to the control plane of all members at once; containers keep running",
+    },
     "manifest": {"apply": "the manifest is created, and deleted to undo the fault"},
 }
 """The supported actions, by the block that selects their targets."""
@@ -211,6 +224,7 @@ class Spec(Model):
     nodes: Nodes | None = Field(default=None, description="selects nodes")
     pods: Pods | None = Field(default=None, description="selects pods")
     calls: Calls | None = Field(default=None, description="selects the calls of one workload")
+    cluster: WholeCluster | None = Field(default=None, description="selects the whole cluster")
     manifest: Manifest | None = Field(default=None, description="an object of a chaos engine")
     latency: Seconds | None = Field(None, description="for `delay`: the one-way latency")
     loss: Percent | None = Field(None, description="for `loss`: the share of dropped packets")
@@ -315,12 +329,12 @@ class Spec(Model):
 
     @property
     def needs_provider(self) -> bool:
-        """Whether the fault acts on processes or machines, which only the cluster's provider can reach."""
-        actions = {
-            "nodes": {"stop", "stop-kubelet"},
-            "pods": {"container-kill", "signal", "freeze", "power-loss"},
-        }
-        return self.members is not None or self.action in actions.get(self.block, ())
+        """Whether the fault acts on processes or machines, which only the provider of a cluster can reach."""
+        if self.nodes:
+            return self.action in {"stop", "stop-kubelet", "partition"}
+        if self.pods:
+            return self.action in {"container-kill", "signal", "freeze", "power-loss"}
+        return bool(self.members or self.cluster)
 
     @property
     def is_graceful(self) -> bool:
@@ -390,6 +404,8 @@ class ExperimentSpec(Model):
         """
         if self.spec.calls:
             return str(self.spec.call_fault)
+        if self.spec.cluster:
+            return self.spec.cluster.title or f"{self.spec.action} cluster"
         if self.spec.manifest:
             manifest = self.spec.manifest.object
             spec = manifest.get("spec") or {}

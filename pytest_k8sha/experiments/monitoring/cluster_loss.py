@@ -10,24 +10,21 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive
-from pytest_k8sha.experiments.failover.plan import FailoverMember
 from pytest_k8sha.experiments.failover.scenarios import cluster_faults
 from pytest_k8sha.experiments.probes.interval import Interval
+from pytest_k8sha.experiments.probes.outage import Fault
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.experiments.monitoring.plan import MonitoredCluster, MonitoringPlan
     from pytest_k8sha.experiments.probes.metric_sources import MetricsClient
-    from pytest_k8sha.experiments.probes.outage import Fault
 
 PERIOD = 1.0
 """The least number of seconds between two polls. A slow server is polled less often."""
 MARGIN = 30.0
 """Seconds beyond a time limit in which a poll must succeed to show that the limit was missed."""
 
-_LOSS = cluster_faults.ClusterPart(
-    "monitored-cluster", "the loss of the cluster", actions=("workload",)
-)
+_LOSS = cluster_faults.ClusterPart("monitored-cluster", "the loss of the cluster", fault="workload")
 
 
 @dataclass(frozen=True)
@@ -190,14 +187,11 @@ def lose(
         )
 
     part = cluster_faults.CLUSTER if monitored.control_plane else _LOSS
-    experiment = cluster_faults.experiment(
-        cluster, FailoverMember(priority=1, workload=monitored.loss), part, folder
-    )
+    planned = cluster_faults.planned_faults(cluster.name, part, monitored.loss, folder)
     longest = objectives.fires + MARGIN + objectives.lasts  # the cluster's lock must last as long
-    spec = experiment.spec.spec.model_copy(update={"hold": longest})
-    experiment.spec = experiment.spec.model_copy(update={"spec": spec})
+    experiment = cluster_faults.experiment(cluster, part, planned, hold=longest)
     with experiment.running() as live:
-        record = LossRecord(monitored, before, experiment.fault)
+        record = LossRecord(monitored, before, Fault(part.title, *live.report.injected))
         limit = record.lost.hi + objectives.fires + MARGIN
         watch(
             record.during,

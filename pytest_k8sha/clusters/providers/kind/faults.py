@@ -76,7 +76,7 @@ class KindFaults:
         self._up(self._node(node))
 
     def freeze_nodes(self) -> None:
-        """Pauses every node container until `heal`. Unlike stopped ones, they keep their addresses."""
+        """Pauses every node container. Unlike stopped ones, they keep their addresses."""
         running = [node for node in self._nodes() if node.running]
         control_plane = [node.name for node in running if node.role == CONTROL_PLANE]
         others = [node.name for node in running if node.role != CONTROL_PLANE]
@@ -84,6 +84,11 @@ class KindFaults:
         # A test writes through the API server. If that froze first, a primary could still send its backlog.
         for names in filter(None, (others, control_plane)):
             self._engine.run("pause", *names)
+
+    def thaw_nodes(self) -> None:
+        paused = [node.name for node in self._nodes() if node.state == "paused"]
+        if paused:
+            self._engine.run("unpause", *paused)
 
     def stop_kubelet(self, node: str) -> None:
         self._inside.stop_kubelet(self._node(node).name)

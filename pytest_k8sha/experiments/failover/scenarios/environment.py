@@ -32,10 +32,8 @@ from pytest_k8sha.experiments.probes.outage import Fault
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.experiments.failover.mechanisms.base import Mechanism, Status
-    from pytest_k8sha.experiments.failover.scenarios.cluster_faults import (
-        ClusterLossExperiment,
-        ClusterPart,
-    )
+    from pytest_k8sha.experiments.failover.scenarios.cluster_faults import ClusterPart
+    from pytest_k8sha.experiments.faults.experiment import Experiment
 
 _READY_TIMEOUT = 60.0
 """Seconds for a standby to become ready again after a fault."""
@@ -90,11 +88,11 @@ class DrillEnvironment:
         """The name of the standby that takes over."""
         return self.plan.names[1]
 
-    def experiment(self, name: str, part: ClusterPart) -> ClusterLossExperiment:
+    def experiment(self, name: str, part: ClusterPart) -> Experiment:
         """Returns the experiment that makes a part of the member ``name`` fail."""
-        return cluster_faults.experiment(
-            self.clusters[name], self.plan.members[name], part, self.base
-        )
+        loss = getattr(self.plan.members[name], part.fault, None)
+        planned = cluster_faults.planned_faults(name, part, loss, self.base)
+        return cluster_faults.experiment(self.clusters[name], part, planned)
 
     @cached_property
     def read_only_reason(self) -> str:

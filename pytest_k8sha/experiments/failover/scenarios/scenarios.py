@@ -28,6 +28,7 @@ from pytest_k8sha.experiments.probes.outage import Fault, span
 
 if TYPE_CHECKING:
     from pytest_k8sha.experiments.failover.scenarios.environment import DrillEnvironment, Failback
+    from pytest_k8sha.experiments.faults.experiment import Experiment
 
 SECOND_FAULT_RATIO = 2.0
 """A second fault must last this many times as long as the first failover took, to be able to trigger another one."""
@@ -52,7 +53,7 @@ def lose(stage: DrillEnvironment, part: ClusterPart) -> Trial:
         Watch(stage.mechanism) as watch,
     ):
         with experiment.running():
-            fault = traffic.measurement.mark(experiment.fault)
+            fault = _mark(traffic, experiment)
             _await(
                 traffic,
                 lambda: traffic.taken_over(stage.primary, fault),
@@ -182,7 +183,7 @@ def flap(stage: DrillEnvironment) -> Trial:
     second_loss = stage.experiment(stage.standby, PATH)
     with stage.under_traffic() as traffic:
         with first_loss.running():
-            fault = traffic.measurement.mark(first_loss.fault)
+            fault = _mark(traffic, first_loss)
             _await(traffic, lambda: traffic.served(fault), timeout, "users are served again")
 
         takeover = _first_write(traffic, stage.standby, fault)
@@ -191,7 +192,7 @@ def flap(stage: DrillEnvironment) -> Trial:
         if takeover and _standby_ready(stage):
             took = takeover - fault.start
             with second_loss.running():
-                second_fault = traffic.measurement.mark(second_loss.fault)
+                second_fault = _mark(traffic, second_loss)
                 left = objectives.calm - (clock.now() - takeover)
                 hold = min(SECOND_FAULT_RATIO * took, max(0.0, left - _MARGIN))
                 goal = "the primary writes again"  # a timeout is the expected outcome
@@ -214,6 +215,12 @@ def flap(stage: DrillEnvironment) -> Trial:
     return _collect_trial(
         stage, traffic, "the network flaps", reports=reports, returned=failback, held=ratio
     )
+
+
+def _mark(traffic: Traffic, experiment: Experiment) -> Fault:
+    """Adds the injection of a running experiment to the timeline of the traffic."""
+    report = experiment.report
+    return traffic.measurement.mark(Fault(report.title, *report.injected))
 
 
 def _send_command(command: Callable[[str], None], member: str) -> dict[str, Any]:

@@ -30,7 +30,7 @@ from pytest_k8sha.experiments import tenant_pods
 from pytest_k8sha.experiments.connections.probing import probe_pods
 from pytest_k8sha.experiments.faults import volumes
 from pytest_k8sha.experiments.faults.blocks import empty_block
-from pytest_k8sha.experiments.faults.blocks.lost_cluster import frozen
+from pytest_k8sha.experiments.faults.blocks.lost_cluster import cluster_freeze
 from pytest_k8sha.experiments.faults.blocks.members import WorkloadMembers
 from pytest_k8sha.experiments.faults.blocks.pods import await_workload
 from pytest_k8sha.experiments.faults.experiment import running_on
@@ -190,9 +190,10 @@ class WorkloadFaults:
     @contextmanager
     def cluster_lost(self, seconds: float | None = None) -> Iterator[None]:
         """Freezes all nodes during the block."""
-        with frozen(self.cluster) as event, _held(event, seconds):
-            self.cluster.injected_faults.append(InjectedFault())
+        experiment = cluster_freeze(self.cluster)
+        with experiment.announced(f"{self.cluster.name} is lost", is_block=seconds is None):
             yield
+            experiment.hold(seconds or 0.0)
 
     @contextmanager
     def cpu_flooded(self, workload: Object, resources: Object) -> Iterator[None]:

@@ -183,31 +183,13 @@ class MembersEngine:
                 state = "is stopped" if halted else "is still running"
                 return Observation(halted, f"{target} {state}")
             case _:
-                return self._is_silent(target)
+                return is_silent(self._cluster, target)
 
     def _is_restarted(self, target: Target) -> Observation:
         instance = self._cluster.faults.instance(target.kind, target.member)
         if instance and instance != self._instances_before.get(target):
             return Observation(holds=True, seen=f"{target} is a new process")
         return Observation(holds=False, seen=f"{target} is still the same process")
-
-    def _is_silent(self, target: Target) -> Observation:
-        """Whether a component no longer completes a TLS handshake or, if it has no port, no longer runs."""
-        listener = _listener(self._cluster, target)
-        if listener is None:
-            stopped = target.member not in self._cluster.faults.running(target.kind)
-            return Observation(
-                stopped, f"{target} {'is not running' if stopped else 'is still running'}"
-            )
-
-        answer = tls_handshake.ask(listener)
-        address = f"{listener.host}:{listener.port}"
-        if answer.certificate is not None:
-            return Observation(holds=False, seen=f"{target} still answers at {address}")
-
-        return Observation(
-            holds=True, seen=f"{target} does not answer at {address}: {answer.problem}"
-        )
 
     def _is_partitioned(self, target: Target) -> Observation:
         """Whether a member is partitioned: etcd then has no leader, and an API server fails its etcd readiness
@@ -316,6 +298,23 @@ def steady(cluster: ConnectedCluster) -> Observation:
         f"{len(servers)} API servers are ready, {len(etcd)} etcd members agree on a leader"
     )
     return Observation(holds=True, seen=description)
+
+
+def is_silent(cluster: ConnectedCluster, target: Target) -> Observation:
+    """Whether a component no longer completes a TLS handshake or, if it has no port, no longer runs."""
+    listener = _listener(cluster, target)
+    if listener is None:
+        stopped = target.member not in cluster.faults.running(target.kind)
+        return Observation(
+            stopped, f"{target} {'is not running' if stopped else 'is still running'}"
+        )
+
+    answer = tls_handshake.ask(listener)
+    address = f"{listener.host}:{listener.port}"
+    if answer.certificate is not None:
+        return Observation(holds=False, seen=f"{target} still answers at {address}")
+
+    return Observation(holds=True, seen=f"{target} does not answer at {address}: {answer.problem}")
 
 
 def etcd_leader(cluster: ConnectedCluster) -> int:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.experiments.faults.engine import CHAOS_ENGINES, ChaosEngine
+from pytest_k8sha.experiments.faults.engines.cluster import ClusterEngine
 from pytest_k8sha.experiments.faults.engines.control_plane import MembersEngine
 from pytest_k8sha.experiments.faults.engines.nodes import NodesEngine
 from pytest_k8sha.experiments.faults.engines.partition import PartitionEngine
@@ -20,7 +21,12 @@ if TYPE_CHECKING:
 
     Engines = Mapping[str, Callable[[ConnectedCluster], ChaosEngine]]
 
-ENGINES: Engines = {"members": MembersEngine, "nodes": NodesEngine, "pods": PodsEngine}
+ENGINES: Engines = {
+    "members": MembersEngine,
+    "nodes": NodesEngine,
+    "pods": PodsEngine,
+    "cluster": ClusterEngine,
+}
 """The built-in engine for each target block."""
 
 

@@ -42,7 +42,6 @@ from pytest_k8sha.experiments.failover.plan import Plan
 from pytest_k8sha.experiments.failover.scenarios import cluster_faults, scenarios
 from pytest_k8sha.experiments.failover.scenarios.environment import DrillEnvironment
 from pytest_k8sha.experiments.failover.scenarios.recovery_phases import parts
-from pytest_k8sha.experiments.probes.outage import Fault
 from pytest_k8sha.experiments.undo_handlers import WAYS
 from tests.beside import served
 
@@ -102,13 +101,12 @@ class Losing:
     report: Any = field(
         default_factory=lambda: SimpleNamespace(title="a loss", effect="it is lost")
     )
-    fault: Fault = field(default_factory=lambda: Fault("a loss", 0.0))
 
     @contextmanager
     def running(self) -> Iterator[Any]:
         began = clock.now()
         self.lose()
-        self.fault = Fault("a loss", began, clock.now())
+        self.report.injected = (began, clock.now())
         try:
             yield SimpleNamespace(hold=clock.pause)
         finally:

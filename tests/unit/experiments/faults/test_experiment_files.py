@@ -81,7 +81,7 @@ def test_a_file_means_what_it_says(tmp_path: Path) -> None:
         (("name: one", "name: One"), "one.yaml:3: metadata.name: "),
         (
             ("  members:", "  nodes: {}\n  members:"),
-            "exactly one of members, nodes, pods, calls, manifest must select the targets",
+            "exactly one of members, nodes, pods, calls, cluster, manifest must select the targets",
         ),
     ],
 )
@@ -136,5 +136,5 @@ def test_an_order_survives_its_own_text(
 
 def test_every_action_has_words() -> None:
     """Each action of each block is described for the documentation."""
-    assert set(ACTIONS) == {"members", "nodes", "pods", "calls", "manifest"}
+    assert set(ACTIONS) == {"members", "nodes", "pods", "calls", "cluster", "manifest"}
     assert all(words for actions in ACTIONS.values() for words in actions.values())
