@@ -42,8 +42,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.verbs.references import Reference
     from pytest_k8sha.core.assertions.answers import ReachResult, YesOrNo
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.experiments.faults.blocks.faults import WorkloadFaults
     from pytest_k8sha.experiments.faults.blocks.members import Members, WorkloadMembers
+    from pytest_k8sha.experiments.faults.blocks.nodes import NodeFaults
     from pytest_k8sha.experiments.traffic.destination import TrafficSpec
     from pytest_k8sha.experiments.traffic.users import TrafficStats
     from pytest_k8sha.experiments.writes.result import Writes
@@ -336,10 +336,11 @@ class Cluster(ConnectedCluster):
 
             node = cluster.drain("deployment/shop")
         """
-        with self._faults("drain") as faults:
-            workload = self._ready_workload(reference, namespace)
-            with faults.node_drained(workload, timeout, seconds=0.0) as node:
-                return node
+        with (
+            self._nodes_of("drain", reference, namespace) as nodes,
+            nodes.drained(timeout, is_block=False) as node,
+        ):
+            return node
 
     def lose_node(self, reference: Reference, namespace: str = "", *, seconds: float = 10.0) -> str:
         """Stops the worker with most of the workload's pods, and returns its name::
@@ -348,10 +349,11 @@ class Cluster(ConnectedCluster):
 
         The node stays down until ``seconds`` after the cluster has noticed it.
         """
-        with self._faults("lose_node") as faults:
-            workload = self._ready_workload(reference, namespace)
-            with faults.nodes_lost(workload, "node", seconds) as node:
-                return node
+        with (
+            self._nodes_of("lose_node", reference, namespace) as nodes,
+            nodes.lost("node", seconds) as node,
+        ):
+            return node
 
     def lose_zone(self, reference: Reference, namespace: str = "", *, seconds: float = 10.0) -> str:
         """Stops all nodes of a zone, as `lose_node` stops one.
@@ -360,10 +362,11 @@ class Cluster(ConnectedCluster):
 
             cluster.lose_zone("deployment/shop", seconds=5)
         """
-        with self._faults("lose_zone") as faults:
-            workload = self._ready_workload(reference, namespace)
-            with faults.nodes_lost(workload, "zone", seconds) as zone:
-                return zone
+        with (
+            self._nodes_of("lose_zone", reference, namespace) as nodes,
+            nodes.lost("zone", seconds) as zone,
+        ):
+            return zone
 
     def lose_cluster(self, *, seconds: float = 5.0) -> None:
         """Freezes every process of a kind cluster for ``seconds``.
@@ -378,10 +381,8 @@ class Cluster(ConnectedCluster):
         To check the standby's data, use `cluster_lost`. When this call returns, the primary runs again, and may have
         sent the writes that a real loss would have destroyed.
         """
-        with self._faults("lose_cluster") as faults:
-            self.await_applied()
-            with faults.cluster_lost(seconds):
-                pass
+        with self._frozen_cluster("lose_cluster", seconds):
+            pass
 
     def flood(
         self,
@@ -400,10 +401,13 @@ class Cluster(ConnectedCluster):
 
         Each is a pod in another namespace that requests ``cpu`` and uses all the CPU that it gets, up to ``limit``.
         """
+        from pytest_k8sha.experiments.faults.engines.flood import FloodEngine
+
         self.require_real_pods("flood")
-        resources = _cpu_resources(cpu, limit)
-        with self._faults("flood") as faults:
-            return faults.flood(self._ready_workload(reference, namespace), resources, seconds)
+        engine = FloodEngine(self, cpu, limit)
+        with self._nodes_of("flood", reference, namespace) as nodes, nodes.flooded(engine, seconds):
+            pass
+        return engine.cores
 
     # Faults that last for a block
 
@@ -491,10 +495,7 @@ class Cluster(ConnectedCluster):
         The block starts when the cluster has noticed the loss, which takes about 50 seconds. The node returns with
         its disks, but the pods of the workload and of the test lose their ``emptyDir`` volumes, as in `pod_lost`.
         """
-        return self._fault_block(
-            "node_lost",
-            lambda faults: faults.nodes_lost(self._ready_workload(reference, namespace), "node"),
-        )
+        return self._node_block("node_lost", reference, namespace, lambda nodes: nodes.lost("node"))
 
     def zone_lost(self, reference: Reference, namespace: str = "") -> AbstractContextManager[str]:
         """Stops all nodes of a zone, as `node_lost` stops one, and yields the zone's name.
@@ -504,10 +505,7 @@ class Cluster(ConnectedCluster):
             with cluster.zone_lost("deployment/shop") as zone:
                 print(zone, "is down")
         """
-        return self._fault_block(
-            "zone_lost",
-            lambda faults: faults.nodes_lost(self._ready_workload(reference, namespace), "zone"),
-        )
+        return self._node_block("zone_lost", reference, namespace, lambda nodes: nodes.lost("zone"))
 
     def node_drained(
         self, reference: Reference, namespace: str = "", *, timeout: float = READY_TIMEOUT
@@ -519,9 +517,8 @@ class Cluster(ConnectedCluster):
 
         The block starts when the evicted pods are gone, and their replacements are ready or cannot start.
         """
-        return self._fault_block(
-            "node_drained",
-            lambda faults: faults.node_drained(self._ready_workload(reference, namespace), timeout),
+        return self._node_block(
+            "node_drained", reference, namespace, lambda nodes: nodes.drained(timeout)
         )
 
     def cluster_lost(self) -> AbstractContextManager[None]:
@@ -534,12 +531,7 @@ class Cluster(ConnectedCluster):
         Inside the block, each call to this cluster fails at once. Read the standby's data there: afterwards the
         primary runs again, and may send the writes that it had not yet replicated.
         """
-
-        def inject(faults: WorkloadFaults) -> AbstractContextManager[None]:
-            self.await_applied()
-            return faults.cluster_lost()
-
-        return self._fault_block("cluster_lost", inject)
+        return must_enter("cluster.cluster_lost", self._frozen_cluster("cluster_lost", None))
 
     def cpu_flooded(
         self, reference: Reference, namespace: str = "", *, cpu: str = "250m", limit: str = ""
@@ -552,13 +544,13 @@ class Cluster(ConnectedCluster):
 
         Each is a pod in another namespace that requests ``cpu`` and uses all the CPU that it gets, up to ``limit``.
         """
+        from pytest_k8sha.experiments.faults.engines.flood import FloodEngine
+
         self.require_real_pods("cpu_flooded")
-
-        def inject(faults: WorkloadFaults) -> AbstractContextManager[None]:
-            workload = self._ready_workload(reference, namespace)
-            return faults.cpu_flooded(workload, _cpu_resources(cpu, limit))
-
-        return self._fault_block("cpu_flooded", inject)
+        engine = FloodEngine(self, cpu, limit)
+        return self._node_block(
+            "cpu_flooded", reference, namespace, lambda nodes: nodes.flooded(engine)
+        )
 
     @contextmanager
     def _pod_fault(
@@ -592,29 +584,52 @@ class Cluster(ConnectedCluster):
         where = workload["metadata"].get("namespace", "")
         return WorkloadMembers(self, workload, partial(self._test().databases_in, self, where))
 
-    def _fault_block[T](
-        self, verb: str, inject: Callable[[WorkloadFaults], AbstractContextManager[T]]
+    @contextmanager
+    def _nodes_of(
+        self, verb: str, reference: Reference, namespace: str, *, is_block_empty: bool = False
+    ) -> Iterator[NodeFaults]:
+        """Yields the injector of a fault on the nodes of a workload. ``verb`` names the calling method in errors."""
+        from pytest_k8sha.experiments.faults.blocks.nodes import NodeFaults
+
+        test = self._test()
+        test.permit(self, verb, Impact.DISRUPT)
+        with never_skipped(verb):
+            yield NodeFaults(self._members_of(reference, namespace), test.routes, is_block_empty)
+
+    def _node_block[T](
+        self,
+        verb: str,
+        reference: Reference,
+        namespace: str,
+        inject: Callable[[NodeFaults], AbstractContextManager[T]],
     ) -> AbstractContextManager[T]:
-        """Returns a block that starts when its fault is in effect. At its end, running traffic gets time to recover,
-        and running writes are read back. Then the fault is undone, which also happens if the block raises."""
-        injector = self._faults(verb, is_block_empty=caller.opens_empty_block())
+        is_empty = caller.opens_empty_block()
 
         @contextmanager
         def block() -> Iterator[T]:
-            with injector as faults, inject(faults) as value:
+            with (
+                self._nodes_of(verb, reference, namespace, is_block_empty=is_empty) as nodes,
+                inject(nodes) as value,
+            ):
                 yield value
 
         return must_enter(f"cluster.{verb}", block())
 
     @contextmanager
-    def _faults(self, verb: str, *, is_block_empty: bool = False) -> Iterator[WorkloadFaults]:
-        """Yields the injector of one fault. ``verb`` names the calling method in errors."""
-        from pytest_k8sha.experiments.faults.blocks.faults import WorkloadFaults
+    def _frozen_cluster(self, verb: str, seconds: float | None) -> Iterator[None]:
+        """Freezes all nodes for ``seconds``, or else during the block."""
+        from pytest_k8sha.experiments.faults.blocks.lost_cluster import cluster_freeze
+        from pytest_k8sha.experiments.faults.experiment import running_on
 
-        test = self._test()
-        test.permit(self, verb, Impact.DISRUPT)
+        self._test().permit(self, verb, Impact.DISRUPT)
         with never_skipped(verb):
-            yield WorkloadFaults(self, test.routes, is_block_empty)
+            if not running_on(self):
+                self.await_applied()
+
+            experiment = cluster_freeze(self)
+            with experiment.announced(f"{self.name} is lost", is_block=seconds is None):
+                yield
+                experiment.hold(seconds or 0.0)
 
     def _ready_workload(self, reference: Reference, namespace: str) -> Object:
         from pytest_k8sha.experiments.faults.experiment import running_on
@@ -995,8 +1010,3 @@ class Cluster(ConnectedCluster):
     def _before_apply(self, resource: Resource, name: str, namespace: str) -> None:
         if self.running_test and not self._is_in_once:
             self.running_test.before_apply(self, resource, name, namespace)
-
-
-def _cpu_resources(request: str, limit: str) -> Object:
-    """Returns the resources of a container. An empty ``limit`` means none."""
-    return {"requests": {"cpu": request}, "limits": {"cpu": limit} if limit else {}}

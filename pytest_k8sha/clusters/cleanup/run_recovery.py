@@ -28,7 +28,6 @@ from pytest_k8sha.core.grouping import grouped
 from pytest_k8sha.core.model import Impact, Run
 from pytest_k8sha.core.runtime.processes import ProcessId, processes_by_path
 from pytest_k8sha.core.safety import journal
-from pytest_k8sha.core.wait import parallel_map
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cleanup.undo import Way, Ways
@@ -224,20 +223,11 @@ class RunRecovery:
             self._remove(f"faults on cluster {state.name}", faults.heal)
 
     def _undo_through_api(self, state: ClusterState, entries: list[journal.Entry]) -> None:
-        """Sends the undo requests. This comes last: another fault may have blocked the API server or its network."""
-
-        def undo(entry: journal.Entry) -> None:
-            self._remove(_fault_name(entry), partial(self._undo, state, entry))
-
-        with_handler = []
+        """Undoes the faults one by one, the newest first. This comes last: another fault may have blocked the API
+        server or its network."""
         for entry in entries:
-            if "way" not in entry.data:
-                undo(entry)
-            elif not isinstance(self._handler(entry), OutOfClusterUndo):
-                with_handler.append(entry)
-
-        # Each of these waits for a controller, so they run concurrently.
-        parallel_map(undo, with_handler, workers=8)
+            if not isinstance(self._handler(entry), OutOfClusterUndo):
+                self._remove(_fault_name(entry), partial(self._undo, state, entry))
 
     def _handler(self, entry: journal.Entry) -> Way | OutOfClusterUndo | None:
         """Returns the undo handler that a fault's entry names; None if it names none, or an unknown

@@ -164,6 +164,7 @@ ACTIONS: dict[str, dict[str, str]] = {
     },
     "nodes": {
         "stop": "the node loses power: its heartbeats and its pods stop",
+        "flood": "a pod in another namespace uses all the CPU that it gets",
         "cordon": "the node is marked unschedulable",
         "drain": "cordoned, and its pods evicted, budgets respected",
         "stop-kubelet": "the kubelet stops; its containers keep running",

@@ -20,7 +20,8 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.drills.continuity import drill_record
-from pytest_k8sha.experiments.faults.blocks.faults import WorkloadFaults
+from pytest_k8sha.experiments.faults.blocks.members import WorkloadMembers
+from pytest_k8sha.experiments.faults.blocks.nodes import NodeFaults
 from pytest_k8sha.experiments.faults.engines import blocking_budgets
 from pytest_k8sha.experiments.faults.engines.nodes import NodesEngine
 from pytest_k8sha.experiments.faults.engines.nodes import node_fault_spec as taken
@@ -144,7 +145,7 @@ def blocked(lab: Lab) -> Object:
 def test_a_blocked_drain_fails_quickly(lab: Lab, blocked: Object) -> None:
     """`cluster.drain` raises an AssertionError long before its timeout, and uncordons the node."""
     deadline = clock.Deadline(30)
-    drain = WorkloadFaults(lab.cluster, []).node_drained(blocked, 120, seconds=0.0)
+    drain = NodeFaults(WorkloadMembers(lab.cluster, blocked), []).drained(120)
     with pytest.raises(Blocked, match="all-replicas/budget-0") as caught, drain:
         pass
     assert Judge().conclude(caught.value)[0] is Verdict.FAILED

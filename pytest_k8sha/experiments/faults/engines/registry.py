@@ -50,6 +50,10 @@ def engine_for(
         return PartitionEngine(cluster)
     if spec.pods is not None and spec.action == "stop":
         return StoppedPodsEngine(cluster)
+    if spec.action == "flood":
+        from pytest_k8sha.experiments.faults.engines.flood import FloodEngine
+
+        return FloodEngine(cluster)
     if spec.calls is not None:
         from pytest_k8sha.experiments.calls.engine import CallsEngine
 

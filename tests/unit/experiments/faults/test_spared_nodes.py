@@ -6,7 +6,8 @@ import pytest
 
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.experiments.databases import faults
-from pytest_k8sha.experiments.faults.blocks.faults import WorkloadFaults
+from pytest_k8sha.experiments.faults.blocks.members import WorkloadMembers
+from pytest_k8sha.experiments.faults.blocks.nodes import NodeFaults
 
 pytestmark = pytest.mark.parametrize("role", ["control-plane", "master", "controlplane", "etcd"])
 
@@ -18,7 +19,7 @@ def node(name, role):
 def test_a_node_or_zone_loss_spares_it(role):
     cluster = Mock()
     cluster.resource().list.return_value = [node("server", role), node("agent", "worker")]
-    assert WorkloadFaults(cluster, [])._spared() == {"server"}
+    assert NodeFaults(WorkloadMembers(cluster, {}), [])._spared() == {"server"}
 
 
 def test_the_node_of_a_primary_is_not_partitioned_if_it_runs_the_control_plane(role):

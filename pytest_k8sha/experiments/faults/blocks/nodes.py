@@ -8,12 +8,10 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.faults import InjectedFault
 from pytest_k8sha.clusters.verbs.timeouts import READY_TIMEOUT
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import (
     Inconclusive,
-    K8shaError,
     WaitFailed,
 )
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted
@@ -22,60 +20,49 @@ from pytest_k8sha.core.kubernetes.pod_status import (
     is_serving,
     is_terminated,
 )
-from pytest_k8sha.core.kubernetes.quantity import parse
-from pytest_k8sha.core.kubernetes.well_known_labels import HOSTNAME, ZONE
-from pytest_k8sha.core.model import ObjectRef, nonce
-from pytest_k8sha.core.wait import eventually, parallel_map
-from pytest_k8sha.experiments import tenant_pods
-from pytest_k8sha.experiments.connections.probing import probe_pods
+from pytest_k8sha.core.kubernetes.well_known_labels import ZONE
+from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.experiments.faults import volumes
 from pytest_k8sha.experiments.faults.blocks import empty_block
-from pytest_k8sha.experiments.faults.blocks.lost_cluster import cluster_freeze
-from pytest_k8sha.experiments.faults.blocks.members import WorkloadMembers
 from pytest_k8sha.experiments.faults.blocks.pods import await_workload
 from pytest_k8sha.experiments.faults.experiment import running_on
 from pytest_k8sha.experiments.faults.faults import node_fault
-from pytest_k8sha.experiments.faults.lock import ClusterLock
-from pytest_k8sha.experiments.probes.cpu_usage import Meter, meter
-from pytest_k8sha.experiments.probes.fault_events import FaultEvent, announced
 from pytest_k8sha.experiments.traffic.service_route import await_termination
 from pytest_k8sha.models.nodes.node_roles import is_control_plane
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.experiments.faults.blocks.members import WorkloadMembers
+    from pytest_k8sha.experiments.faults.engines.flood import FloodEngine
     from pytest_k8sha.experiments.traffic.service_route import ServiceRoute
 
 __tracebackhide__ = True  # pytest shows the test's line, not this module's frames
 
 SHORTEST_FLOOD = 10.0
 """Seconds. A shorter load meets too few requests to show in their latency."""
-LEAST_FLOOD = 0.1
-"""The minimum CPU usage, in cores, for a noisy neighbour's load to count."""
 
 
 @dataclass
-class WorkloadFaults:
-    """Injects the faults of `pytest_k8sha.Cluster`. It spares the nodes at which the ``routes`` of the running
-    traffic enter."""
+class NodeFaults:
+    """Injects the faults of a test into the nodes of a workload. It spares those at which the ``routes`` of the
+    running traffic enter."""
 
-    cluster: ConnectedCluster
+    members: WorkloadMembers
     routes: Sequence[ServiceRoute]
     is_block_empty: bool = False
     """Whether the test does nothing during the fault."""
 
-    def flood(self, workload: Object, resources: Object, seconds: float) -> float:
-        """Loads the CPUs of the workload's nodes for ``seconds``. Returns the fewest cores that one load pod used."""
-        with self._flooded(workload, resources, seconds) as cores:
-            pass
-        return min(cores)
+    @property
+    def cluster(self) -> ConnectedCluster:
+        return self.members.cluster
 
     @contextmanager
-    def node_drained(
-        self, workload: Object, timeout: float, seconds: float | None = None
-    ) -> Iterator[str]:
+    def drained(self, timeout: float, *, is_block: bool = True) -> Iterator[str]:
         """Drains the node with most of the workload's pods, if possible not one that `_spared` names. Yields it."""
-        pods = self._pods(workload)
+        workload = self.members.workload
+        is_nested = bool(running_on(self.cluster))
+        pods = self.members.ready()
         spared = self._spared()
         counts = Counter(pod["spec"]["nodeName"] for pod in pods)
         node: str = min(counts, key=lambda name: (name in spared, -counts[name], name))
@@ -86,7 +73,7 @@ class WorkloadFaults:
             hit = empty_block.evicted_at_once(self.cluster, hit)
 
         experiment = node_fault(self.cluster, "drain", "drain", [node], prove_within=timeout)
-        with experiment.announced(f"node {node} is drained", is_block=seconds is None):
+        with experiment.announced(f"node {node} is drained", is_block=is_block):
             await_termination(self.cluster, workload["metadata"]["namespace"])
             current = self.cluster.resource("v1", "Pod").list(workload["metadata"]["namespace"])
             if before <= {pod["metadata"]["uid"] for pod in current if not is_being_deleted(pod)}:
@@ -94,33 +81,31 @@ class WorkloadFaults:
                     "a drain leaves pods of DaemonSets and pods without a controller; use node_lost"
                 )
                 raise Inconclusive(
-                    f"the drain of {node} evicted no pod of {_name(workload)}", remedy=remedy
+                    f"the drain of {node} evicted no pod of {self.members}", remedy=remedy
                 )
 
-            if workload["kind"] != "Pod":
+            if workload["kind"] != "Pod" and not is_nested:
                 with suppress(WaitFailed):  # no other node takes the replacements
                     self.cluster.wait(workload, timeout=timeout)
 
             yield node
 
-        await_workload(WorkloadMembers(self.cluster, workload))
-        self._judge_empty_block(workload, pods, hit)
+        await_workload(self.members)
+        self._judge_empty_block(pods, hit)
 
     @contextmanager
-    def nodes_lost(
-        self, workload: Object, domain: str, seconds: float | None = None
-    ) -> Iterator[str]:
+    def lost(self, domain: str, seconds: float | None = None) -> Iterator[str]:
         """Stops the node or zone with most of the workload's pods during the block, and yields its name."""
         domains = {
             node["name"]: node["labels"].get(ZONE, "") if domain == "zone" else node["name"]
             for node in self._nodes()
         }
         spared = {"", *(domains[name] for name in self._spared())}
-        pods = self._pods(workload)
+        pods = self.members.ready()
         counts = Counter(domains[pod["spec"]["nodeName"]] for pod in pods)
         if not counts.keys() - spared:
             raise Inconclusive(
-                f"no pod of {_name(workload)} is in a {domain} that can be stopped: the control plane and the node at "
+                f"no pod of {self.members} is in a {domain} that can be stopped: the control plane and the node at "
                 "which traffic enters must stay",
                 value=", ".join(sorted(name or "a node without a zone" for name in counts)),
                 remedy="spread the pods with topologySpreadConstraints, or use NAME=kind,nodes=3,tainted=true",
@@ -146,11 +131,11 @@ class WorkloadFaults:
             if has_real_nodes:
                 self._lose_ephemeral_volumes(nodes, hit)
 
-        await_workload(WorkloadMembers(self.cluster, workload))
+        await_workload(self.members)
         if has_real_nodes and not running_on(self.cluster):
             for pod in hit:
                 self._await_restart(pod)
-        self._judge_empty_block(workload, pods, hit)
+        self._judge_empty_block(pods, hit)
 
     def _lose_ephemeral_volumes(self, nodes: Sequence[str], hit: Sequence[Object]) -> None:
         """Replaces the pods on stopped nodes that would return with an ``emptyDir``: those of the workload, and those
@@ -166,11 +151,9 @@ class WorkloadFaults:
             if volumes.has_ephemeral_volume(pod) and volumes.is_replaceable(pod):
                 volumes.discard(self.cluster, pod)
 
-    def _judge_empty_block(
-        self, workload: Object, pods: Sequence[Object], hit: Sequence[Object]
-    ) -> None:
+    def _judge_empty_block(self, pods: Sequence[Object], hit: Sequence[Object]) -> None:
         if self.is_block_empty:
-            empty_block.require_survivor(WorkloadMembers(self.cluster, workload), pods, hit)
+            empty_block.require_survivor(self.members, pods, hit)
 
     def _await_restart(self, pod: Object) -> None:
         """Waits until a pod has restarted or is gone. After its node returns, a pod may be reported as ready before its
@@ -188,73 +171,15 @@ class WorkloadFaults:
         )
 
     @contextmanager
-    def cluster_lost(self, seconds: float | None = None) -> Iterator[None]:
-        """Freezes all nodes during the block."""
-        experiment = cluster_freeze(self.cluster)
-        with experiment.announced(f"{self.cluster.name} is lost", is_block=seconds is None):
+    def flooded(self, engine: FloodEngine, seconds: float | None = None) -> Iterator[None]:
+        """Loads the CPUs of the workload's nodes for ``seconds``, or else during the block, and for at least
+        `SHORTEST_FLOOD` seconds."""
+        nodes = {pod["spec"]["nodeName"] for pod in self.members.ready()}
+        experiment = node_fault(self.cluster, "flood", "flood", nodes, engine=engine)
+        with experiment.announced("a neighbour floods the CPUs", is_block=seconds is None):
+            shortest = clock.Deadline(SHORTEST_FLOOD if seconds is None else seconds)
             yield
-            experiment.hold(seconds or 0.0)
-
-    @contextmanager
-    def cpu_flooded(self, workload: Object, resources: Object) -> Iterator[None]:
-        """Loads the CPUs of the workload's nodes during the block, and for at least `SHORTEST_FLOOD` seconds."""
-        with self._flooded(workload, resources, None):
-            shortest = clock.Deadline(SHORTEST_FLOOD)
-            yield
-            clock.pause(shortest.left)
-
-    @contextmanager
-    def _flooded(
-        self, workload: Object, resources: Object, seconds: float | None
-    ) -> Iterator[list[float]]:
-        """Yields a list that, after the block, has the cores that each load pod used."""
-        cluster = self.cluster
-        nodes = sorted({pod["spec"]["nodeName"] for pod in self._pods(workload)})
-        image = tenant_pods.ensure_image(cluster)
-        cores: list[float] = []
-        with (
-            ClusterLock(cluster, "flood", READY_TIMEOUT),
-            announced(cluster.name, "a neighbour floods the CPUs") as event,
-        ):
-            namespace = cluster.create_namespace("k8sha-neighbour")
-            try:
-                burners = [self._burner(node, namespace, image, resources) for node in nodes]
-                with tenant_pods.running(cluster, burners) as pods:
-                    before = self._meters(pods)
-                    event.injected()
-                    hit = [ObjectRef("Node", node) for node in nodes]
-                    cluster.injected_faults.append(InjectedFault(hit))
-                    with _held(event, seconds):
-                        yield cores
-                    cores.extend(map(Meter.since, self._meters(pods), before, strict=True))
-            finally:
-                with suppress(K8shaError):  # the run removes its objects at its end
-                    cluster.delete_namespace(namespace, wait=False)
-
-        used = min(cores)
-        if used < LEAST_FLOOD:
-            raise Inconclusive(
-                f"the neighbour used only {used:.2f} CPUs, too little load", remedy="raise cpu=…"
-            )
-
-    def _meters(self, pods: Sequence[Object]) -> list[Meter]:
-        return parallel_map(lambda pod: meter(self.cluster, pod), pods, workers=None)
-
-    def _burner(self, name: str, namespace: str, image: str, resources: Object) -> Object:
-        node = self.cluster.resource("v1", "Node").get(name)
-        threads = max(1, round(parse(node["status"]["allocatable"]["cpu"])))
-        host = node["metadata"]["labels"][HOSTNAME]
-        pod = probe_pods.pod_of(nonce("flood"), {}, host, image, (probe_pods.CONTROL,))
-        pod["metadata"]["namespace"] = namespace
-        pod["spec"]["tolerations"] = [{"operator": "Exists"}]
-        pod["spec"]["containers"][0] |= {
-            "args": ["stress", f"--cpus={threads}"],
-            "resources": resources,
-        }
-        return pod
-
-    def _pods(self, workload: Object) -> list[Object]:
-        return WorkloadMembers(self.cluster, workload).ready()
+            experiment.hold(shortest.left)
 
     def _nodes(self) -> list[Object]:
         return [node["metadata"] for node in self.cluster.resource("v1", "Node").list()]
@@ -268,19 +193,5 @@ class WorkloadFaults:
         return {name for name, node in nodes.items() if is_control_plane(node) or name in entrances}
 
 
-@contextmanager
-def _held(event: FaultEvent, seconds: float | None) -> Iterator[None]:
-    """Keeps a fault after the block: for ``seconds``, if it has a duration, and as long as the measurements need it."""
-    event.is_block = seconds is None
-    yield
-
-    clock.pause(seconds or 0.0)
-    event.before_undo()
-
-
 def _containers(pod: Object) -> set[str]:
     return {status.get("containerID", "") for status in container_statuses(pod)}
-
-
-def _name(workload: Object) -> str:
-    return f"{workload['kind'].lower()}/{workload['metadata']['name']}"
