@@ -6,12 +6,12 @@ because a read-only check needs none of them.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Self, overload
+from typing import TYPE_CHECKING, Any, Literal, Self, overload
 
 from pytest_k8sha.api.running_test import NamespaceUse, RunningTest, never_skipped
 from pytest_k8sha.clusters.cluster import ConnectedCluster
@@ -205,13 +205,15 @@ class Cluster(ConnectedCluster):
     def writes(
         self,
         write: Callable[[Self, str, str], object] | Reference,
-        read: Callable[[Self], Mapping[Any, Any] | Iterable[Any]] | None = None,
+        read: Callable[[Self], object] | None = None,
         *,
         namespace: str = "",
         standby: Self | None = None,
         objective: str | None = None,
         rate: float = 20.0,
         timeout: float = 60.0,
+        consumes: bool = False,
+        allow: Collection[Literal["duplicates", "reordering"]] = (),
     ) -> Writes:
         """Sends up to ``rate`` writes per second during the block, and fails the test if a fault loses one::
 
@@ -221,17 +223,22 @@ class Cluster(ConnectedCluster):
             def read(cluster):
                 return cluster.request("service/shop", "GET /entries").json()
 
-            with cluster.writes(write, read):
+            with cluster.writes(write, read, objective="recovery <= 20s"):
                 cluster.kill("deployment/shop")
 
         A write is acknowledged when ``write`` returns, unless the result is False, a failed command or an HTTP error.
         After a failed `execute`, it must return True. Several threads call it. Each call of ``read`` returns all keys
-        and values, as a mapping or as pairs. Instead of the functions, pass the workload or the custom resource of a
-        database in ``namespace``, such as ``statefulset/db``.
+        and values, as a mapping or as pairs. Both may be ``async``. Instead of the functions, pass the workload or the
+        custom resource of a database in ``namespace``, such as ``statefulset/db``.
+
+        With ``consumes``, each call of ``read`` returns the next messages of a [queue](failover.md#queues), and none
+        if it is empty. A duplicate fails the test, and so does another order in a queue, unless ``allow`` names it.
+
+        ``objective`` takes [the clauses of `traffic`](failover.md#write-outages), and ``rpo <= 5s``, which allows the
+        loss of the latest writes. The objective of the marker ``chaos`` applies only to traffic.
 
         The writes are read back from ``standby`` before the fault is undone, or else from this cluster at the end of
-        the block. That cluster has ``timeout`` seconds to accept a new write while the fault lasts. An ``objective``
-        such as ``rpo <= 5s`` allows the loss of the latest writes. Without one, a pass needs
+        the block. That cluster has ``timeout`` seconds to accept a new write. Without an RPO, a pass needs
         [evidence that the primary waits for the standby](failover.md#asynchronous-replication), for which a standby on
         kind is frozen briefly before the fault.
 
@@ -242,7 +249,7 @@ class Cluster(ConnectedCluster):
         from pytest_k8sha.experiments.writes.result import Writes
 
         test = self._test()
-        spec = WritesSpec(write, read, namespace, standby, timeout)
+        spec = WritesSpec(write, read, namespace, standby, timeout, consumes, allow)
         namespaces = partial(test.namespaces_with_fixtures, self)
         stores = WriteStores(self, spec, namespaces, test.databases_in)
         test.permit(self, "writes", Impact.EXERCISE)
