@@ -16,12 +16,15 @@ from pydantic import (
 )
 
 from pytest_k8sha.clusters.providers.kind import kubeadm_timeout
+from pytest_k8sha.core.kubernetes import quantity
 from pytest_k8sha.core.kubernetes.well_known_labels import ZONE
 from pytest_k8sha.core.plan_file import WholeSeconds
 
 PROBE_IMAGE = "registry.k8s.io/e2e-test-images/agnhost:2.63.0"
 """The agnhost of Kubernetes 1.36 (kubernetes/test/utils/image/manifest.go)."""
 
+_SMALLEST_DISK = "256Mi"
+_LARGEST_DISK = "32Gi"
 
 _CONTROLLERS = {
     "kind": "ClusterConfiguration",
@@ -62,6 +65,10 @@ class KindOptions(BaseModel):
         le=7,
         description="the range of pod addresses; clusters to connect need different ones",
     )
+    disk: str = Field(
+        "",
+        description="a size such as 4Gi: each node keeps its volumes on a loop device of that size, for power losses",
+    )
     config: str = Field(
         "", description="a file with kind's own configuration, instead of nodes, zones and tainted"
     )
@@ -88,6 +95,15 @@ class KindOptions(BaseModel):
         if value and not Path(value).is_file():
             raise ValueError(f"there is no file {value!r}")
         return str(Path(value).absolute()) if value else value
+
+    @field_validator("disk")
+    @classmethod
+    def _is_limited(cls, value: str) -> str:
+        smallest, largest = quantity.parse(_SMALLEST_DISK), quantity.parse(_LARGEST_DISK)
+        is_allowed = quantity.is_quantity(value) and smallest <= quantity.parse(value) <= largest
+        if value and not is_allowed:
+            raise ValueError(f"{value!r} is not a size from {_SMALLEST_DISK} to {_LARGEST_DISK}")
+        return value
 
     @model_validator(mode="after")
     def _one_or_the_other(self) -> KindOptions:

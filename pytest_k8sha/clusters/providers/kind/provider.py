@@ -25,6 +25,7 @@ from pytest_k8sha.clusters.providers.base import (
 )
 from pytest_k8sha.clusters.providers.kind import command, node_image, routes
 from pytest_k8sha.clusters.providers.kind.command import Kind
+from pytest_k8sha.clusters.providers.kind.disks import NodeDisks
 from pytest_k8sha.clusters.providers.kind.engine import (
     CLUSTER_LABEL,
     CONTROL_PLANE,
@@ -53,6 +54,7 @@ from pytest_k8sha.core.errors import (
     UsageError,
     WaitTimeout,
 )
+from pytest_k8sha.core.kubernetes import quantity
 from pytest_k8sha.core.kubernetes.conditions import is_observed, is_ready
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.model import Impact
@@ -228,6 +230,10 @@ class KindProvider(Provider):
         """The files of volumes and containers, as the nodes see them."""
         return NodeFiles(self.images(state), _cluster(state))
 
+    def disks(self, state: ClusterState) -> NodeDisks | None:
+        """The disks of the nodes, if the cluster was created with the option ``disk``."""
+        return NodeDisks(_engine(state)) if state.made and state.options.get("disk") else None
+
     def chaos_mesh_values(self) -> dict[str, Any]:
         """The values of Chaos Mesh's chart for kind's container runtime."""
         daemon = {"runtime": "containerd", "socketPath": "/run/containerd/containerd.sock"}
@@ -351,6 +357,9 @@ class KindProvider(Provider):
                 f"{kind.engine.name} shows no node container of the cluster that kind created"
             )
 
+        if options.disk:
+            _create_disks(request, kind.engine, cluster, options.disk)
+
         request.progress("waiting for the nodes to become Ready")
         left = max(deadline.left, 5.0)
         goal = f"{node_count} nodes are Ready"
@@ -424,6 +433,14 @@ class KindProvider(Provider):
         )
         state.save()
         return state
+
+
+def _create_disks(request: Request, engine: Engine, cluster: str, size: str) -> None:
+    """Attaches a loop device for each node. Removing a node's container detaches its device."""
+    request.progress(f"creating a disk of {size} for each node")
+    for node in engine.nodes(cluster):
+        request.journal.intent("loop device", cluster=request.name, node=node.name, size=size)
+        NodeDisks(engine).create(node.name, int(quantity.parse(size)))
 
 
 def _request_probes(client: Client) -> None:

@@ -47,6 +47,9 @@ def test_an_existing_cluster_is_named_after_the_colon() -> None:
     [
         ("nodes=0", "greater than or equal to 1"),
         ("engine=lxc", "docker"),
+        ("disk=4", "256Mi to 32Gi"),
+        ("disk=1Ti", "256Mi to 32Gi"),
+        ("disk=large", "256Mi to 32Gi"),
         ("config=/nowhere/kind.yaml", "there is no file"),
         ("node=3", "did you mean 'nodes'"),
     ],
