@@ -2,31 +2,30 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from contextlib import ExitStack, suppress
-from dataclasses import dataclass, field
+from functools import partial
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.cleanup import undo
-from pytest_k8sha.clusters.cleanup.undo_names import BOOK
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, K8shaError
 from pytest_k8sha.core.kubernetes import selectors
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
-from pytest_k8sha.core.model import nonce
-from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.drills import database_ledger
 from pytest_k8sha.drills.database_ledger import LeaderStore
-from pytest_k8sha.drills.two_writers import Writers
+from pytest_k8sha.experiments.failover.scenarios.service_writes import (
+    Book,
+    ServiceWrites,
+    service_writes,
+)
 from pytest_k8sha.experiments.probes.api import apiread
 from pytest_k8sha.experiments.probes.availability import availability
-from pytest_k8sha.experiments.probes.measurement import Measurement
 from pytest_k8sha.experiments.probes.polling import Poller
 from pytest_k8sha.experiments.probes.sample import RequestOutcome, Sample
+from pytest_k8sha.experiments.probes.source import Source
 from pytest_k8sha.experiments.probes.target import Target
 from pytest_k8sha.experiments.writes.data_loss import ledger_stores
-from pytest_k8sha.experiments.writes.data_loss.ledger import Ledger
 from pytest_k8sha.experiments.writes.data_loss.stores import ConfigMapStore, HttpStore
+from pytest_k8sha.experiments.writes.data_loss.writer import LedgerWriter, threads_for, writing
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
@@ -35,15 +34,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.experiments.probes.interval import Interval
     from pytest_k8sha.experiments.writes.data_loss.loss import Loss
     from pytest_k8sha.experiments.writes.data_loss.writer import Writer
-
-
-@dataclass(frozen=True)
-class Source:
-    """A source of samples. ``name`` describes what is measured, and ``timeout`` is the request timeout."""
-
-    name: str
-    samples: Callable[[], list[Sample]]
-    timeout: float
 
 
 class ReadinessPoller(Poller):
@@ -113,9 +103,8 @@ def start_probe(probe: spec.Probe, environment: Environment, stack: ExitStack) -
     """Starts the drill's probe, which runs until ``stack`` is closed."""
     if probe.ready:
         poller = stack.enter_context(ReadinessPoller(probe, environment))
-        return Source(
-            f"readiness of all replicas of {probe.ready}", poller.samples.copy, probe.timeout
-        )
+        name = f"readiness of all replicas of {probe.ready}"
+        return Source(name, poller.samples.copy, rate=probe.rate, timeout=probe.timeout)
 
     if probe.api:
         target = apiread(environment.cluster(probe.cluster))
@@ -134,31 +123,31 @@ def start_probe(probe: spec.Probe, environment: Environment, stack: ExitStack) -
     running = availability(
         target, rate=probe.rate, timeout=probe.timeout, journal=environment.folder.journal
     )
-    return Source(f"requests to {target.name}", stack.enter_context(running).samples, probe.timeout)
+    running.name = f"requests to {target.name}"
+    return stack.enter_context(running)
 
 
-@dataclass
-class Writes:
-    """The write ledger of a running drill."""
+class Writes(Source):
+    """The write ledger of a running drill. ``service`` is set if it writes to the service of the failover plan."""
 
-    name: str
-    ledger: Ledger
-    store: Writer
-    writers: Writers | None = None
-    """Only if the ledger writes to the service of the failover plan."""
-    _lost: set[int] = field(default_factory=set)
-
-    def samples(self) -> list[Sample]:
-        return self.ledger.samples()
+    def __init__(
+        self,
+        store_name: str,
+        writer: LedgerWriter,
+        options: spec.Ledger,
+        service: ServiceWrites | None = None,
+    ) -> None:
+        name = f"writes to {store_name}"
+        super().__init__(name, writer.samples, rate=options.rate, timeout=options.timeout)
+        self.store = writer.store
+        self.service = service
+        self._compare = partial(service.compare, service.users) if service else writer.compare
+        self._lost: set[int] = set()
 
     def compare(self, inject: Interval) -> Loss:
         """Returns the writes that were lost since the last comparison. Raises `K8shaError` if the store cannot be
         read."""
-        settled = {sample.k for sample in self.samples()} - self._lost
-        records = eventually(
-            self.store.read, what="the writes are read back", accept=lambda _: True
-        )
-        loss = self.ledger.with_outcomes_of(settled).compare(records, inject=inject)
+        loss = self._compare(inject=inject, ignore=self._lost)
         self._lost.update(loss.lost)
         return loss
 
@@ -169,20 +158,10 @@ def start_ledger(options: spec.Ledger, environment: Environment, stack: ExitStac
         return _write_to_members(options, environment, stack)
 
     name, store = _store(options, environment, stack)
-    return Writes(f"writes to {name}", _start_writer(store, options, environment, stack), store)
-
-
-def _start_writer(
-    store: Writer, options: spec.Ledger, environment: Environment, stack: ExitStack
-) -> Ledger:
-    ledger = Ledger.open(environment.folder.private / f"{nonce('ledger')}.jsonl")
-    threads = (
-        1
-        if options.database or options.storage_class
-        else min(64, int(options.rate * options.timeout) + 2)
-    )
-    stack.enter_context(Measurement()).add_ledger(ledger, store, rate=options.rate, threads=threads)
-    return ledger
+    is_sequential = options.database or options.storage_class
+    threads = 1 if is_sequential else threads_for(options.rate, options.timeout)
+    writer = writing(store, environment.folder.private, rate=options.rate, threads=threads)
+    return Writes(name, stack.enter_context(writer), options)
 
 
 def _is_of_failover_plan(options: spec.Ledger, environment: Environment) -> bool:
@@ -193,38 +172,25 @@ def _is_of_failover_plan(options: spec.Ledger, environment: Environment) -> bool
 
 def _write_to_members(options: spec.Ledger, environment: Environment, stack: ExitStack) -> Writes:
     """Writes to the service of the failover plan as its users do, and also to each member directly."""
-    from pytest_k8sha.experiments.failover.scenarios.traffic import DIRECT_RATE, Store
-
     plan = environment.failover.plan
-    writers = Writers([name for name, member in plan.members.items() if not member.url])
-
-    def start(url: str, client: spec.Ledger) -> tuple[Ledger, Store]:
-        book = _open_book(plan.service.url, environment, stack)
-        store = Store(f"{url.rstrip('/')}/{book}", plan.service.header, client.timeout)
-        ledger = _start_writer(store, client, environment, stack)
-        writers.clients.append((ledger, store))
-        return ledger, store
-
-    ledger, store = start(plan.service.url, options)
-    direct = options.model_copy(update={"rate": min(options.rate, DIRECT_RATE)})
-    for member in plan.members.values():
-        if member.url:
-            start(member.url, direct)
-
-    return Writes(f"writes to {Target(plan.service.url).name}", ledger, store, writers)
+    running = service_writes(
+        plan.service,
+        {name: member.url for name, member in plan.members.items() if member.url},
+        partial(_new_book, plan.service.url, environment, stack),
+        environment.folder.private,
+        rate=options.rate,
+        timeout=options.timeout,
+    )
+    writes = stack.enter_context(running)
+    return Writes(Target(plan.service.url).name, writes.users.writer, options, writes)
 
 
-def _open_book(service: str, environment: Environment, stack: ExitStack) -> str:
-    """Returns a new name for the records of one client. They are deleted through ``service`` when ``stack`` closes."""
-    from pytest_k8sha.experiments.failover.scenarios.traffic import forget
-
-    book = nonce("drill")
-    url = f"{service.rstrip('/')}/{book}"
-    if environment.clusters and environment.drill.spec.failover != "example":
-        cluster = next(iter(environment.clusters.values()))
-        undo.begin(cluster, "the writes of the drill's ledger", undo_spec={"of": BOOK, "url": url})
-
-    stack.callback(forget, url, 10.0)
+def _new_book(service_url: str, environment: Environment, stack: ExitStack) -> Book:
+    """Returns a book that is deleted when ``stack`` closes. The example service takes its records with it."""
+    is_example = environment.drill.spec.failover == "example"
+    cluster = None if is_example else next(iter(environment.clusters.values()), None)
+    book = Book(service_url, cluster)
+    stack.callback(book.delete)
     return book
 
 
@@ -265,5 +231,5 @@ def _store(options: spec.Ledger, environment: Environment, stack: ExitStack) -> 
         database = database_ledger.DatabaseStore([LeaderStore(shard, stack) for shard in shards])
         return str(database), database
 
-    url = f"{options.url.rstrip('/')}/{_open_book(options.url, environment, stack)}"
-    return Target(options.url).name, HttpStore(url, timeout=options.timeout)
+    book = _new_book(options.url, environment, stack)
+    return Target(options.url).name, HttpStore(book.url, timeout=options.timeout)

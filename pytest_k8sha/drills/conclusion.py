@@ -23,7 +23,7 @@ from pytest_k8sha.drills.two_writers import simultaneous_writers
 
 if TYPE_CHECKING:
     from pytest_k8sha.drills.context import Context
-    from pytest_k8sha.drills.two_writers import Writers
+    from pytest_k8sha.experiments.failover.scenarios.service_writes import ServiceWrites
     from pytest_k8sha.experiments.probes.interval import Interval
     from pytest_k8sha.experiments.probes.outage import Fault
 
@@ -38,8 +38,8 @@ def record_measurements(context: Context, *, complete: bool) -> None:
     _record_objectives(context, complete=complete)
 
     monitor = context.monitor
-    if monitor.writes and monitor.writes.writers:
-        _record_writers(context, monitor.writes.writers, complete=complete)
+    if monitor.writes and monitor.writes.service:
+        _record_writers(context, monitor.writes.service, complete=complete)
     if monitor.sources:
         context.recorder.attach("samples.jsonl", "".join(_sample_lines(context)))
 
@@ -88,10 +88,13 @@ def _record_objectives(context: Context, *, complete: bool) -> None:
         context.recorder.write(context.drill.planned_objective(name).model_copy(update=fields))
 
 
-def _record_writers(context: Context, writers: Writers, *, complete: bool) -> None:
+def _record_writers(context: Context, service: ServiceWrites, *, complete: bool) -> None:
     """Records whether one member wrote at a time. Every drill whose writes move to another member must show that."""
     recorder = context.recorder
-    writes = writers.acknowledged()
+    writes = [write for write in service.acks() if write.member]
+    without_url = [
+        name for name in context.environment.failover.plan.members if name not in service.direct
+    ]
     objective = Objective(
         name="simultaneous_writers",
         limit=1,
@@ -109,8 +112,8 @@ def _record_writers(context: Context, writers: Writers, *, complete: bool) -> No
     elif not writes:
         reason = "no response names its member in the header of service.header"
         recorder.event("deviation", f"a second writer would go unnoticed: {reason}")
-    elif writers.without_url:
-        reason = f"the failover plan has no url for {' and '.join(writers.without_url)}"
+    elif without_url:
+        reason = f"the failover plan has no url for {' and '.join(without_url)}"
         recorder.event("deviation", f"a second writer may go unnoticed: {reason}")
     elif complete and len({write.member for write in writes}) > 1:
         method = f"{len(writes)} writes of users, and of clients that bypass the mechanism"

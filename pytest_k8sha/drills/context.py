@@ -137,21 +137,17 @@ class Context:
                 raise
             return None
 
-    def await_recovery(self, since: float, timeout: float, *, settled: bool = False) -> bool:
+    def await_recovery(self, since: float, timeout: float) -> bool:
         """Waits for the service, and returns whether it is up. Gives up when the outage exceeds the RTO, after a grace
         period of a few seconds for a recent repair to take effect."""
-        recovered = False
         grace = clock.now() + self.monitor.stable
 
-        def is_decided() -> bool:
-            nonlocal recovered
-            recovered = self.monitor.is_up(since, settled=settled)
-            return recovered or (
-                self.monitor.first_failure(grace) is not None and self.is_overdue()
-            )
+        def give_up(_: object) -> bool:
+            self.check()
+            return self.monitor.first_failure(grace) is not None and self.is_overdue()
 
-        self.wait(is_decided, timeout, interval=0.2)
-        return recovered
+        self.check()
+        return not self.monitor.await_steady(timeout, since=since, give_up=give_up)
 
     def is_overdue(self) -> bool:
         """Whether requests are still failing after the RTO has passed."""

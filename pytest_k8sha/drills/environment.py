@@ -10,9 +10,7 @@ from contextlib import ExitStack, contextmanager
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.api.fleet import Fleet
-from pytest_k8sha.clusters.cleanup import undo
 from pytest_k8sha.clusters.cleanup.recover import sweep
-from pytest_k8sha.clusters.cleanup.undo_names import HOME, PATCH
 from pytest_k8sha.clusters.kube import manifests
 from pytest_k8sha.clusters.providers.registry import Registry
 from pytest_k8sha.clusters.provisioner import ClusterProvisioner
@@ -165,15 +163,7 @@ class Environment:
             )
 
         failover.await_standby(calm=True)
-        patch = failover.plan.mechanism.object
-        handler = {"of": PATCH if patch else HOME, "plan": str(failover.path)}
-        cluster = failover.clusters[patch.cluster if patch else failover.primary]
-        undo.begin(
-            cluster,
-            f"the users of {failover.primary}",
-            undo_spec=handler,
-            outlives_cluster=patch is None,
-        )
+        failover.journal_failback()
 
     @contextmanager
     def lock(self, cluster: Cluster) -> Iterator[ClusterLock]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from dataclasses import dataclass, field
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
@@ -13,11 +13,13 @@ from pytest_k8sha.experiments.faults.abort import MAX_SAMPLE_DELAY as LATE
 from pytest_k8sha.experiments.faults.abort import Abort
 from pytest_k8sha.experiments.probes.interval import Interval, worst
 from pytest_k8sha.experiments.probes.objective import Clause, Objective
-from pytest_k8sha.experiments.probes.outage import STEADY_COUNT, STEADY_SECONDS, Fault, Outage, span
-from pytest_k8sha.experiments.probes.sample import RequestOutcome, Sample
+from pytest_k8sha.experiments.probes.outage import Fault, Outage, span
+from pytest_k8sha.experiments.probes.recovery import steady
+from pytest_k8sha.experiments.traffic.driver import TrafficDriver
 
 if TYPE_CHECKING:
-    from pytest_k8sha.drills.clients import Source, Writes
+    from pytest_k8sha.drills.clients import Writes
+    from pytest_k8sha.experiments.probes.source import Source
 
 UNKNOWN = Interval(0.0, math.inf)
 
@@ -36,54 +38,37 @@ _NOT_MEASURED = ObjectiveResult(
 )
 
 
-@dataclass
-class Monitor:
-    """Tracks the service, which counts as up after ``stable`` seconds without a failure.
+class Monitor(TrafficDriver):
+    """The traffic of a drill. The service counts as up after ``stable`` seconds without a failure.
 
     ``faults`` are the events from which a recovery time can be measured: faults, their removal, switches and restores.
     ``removals`` are the times at which the removal of a fault began.
     ``unrecovered`` means that a fault was removed before the service was up, so its recovery time has no upper bound.
     """
 
-    stable: float
-    sources: list[Source] = field(default_factory=list)
-    writes: Writes | None = None
-    faults: list[Fault] = field(default_factory=list)
-    unrecovered: bool = False
-    data_losses: list[tuple[Interval, str]] = field(default_factory=list)
-    altered: bool = False
-    removals: list[float] = field(default_factory=list)
+    def __init__(self, stable: float) -> None:
+        super().__init__()
+        self.stable = stable
+        self.writes: Writes | None = None
+        self.unrecovered = False
+        self.data_losses: list[tuple[Interval, str]] = []
+        self.altered = False
+        self.removals: list[float] = []
 
-    def is_up(self, since: float = 0.0, *, settled: bool = False) -> bool:
-        """Whether the requests of every source have succeeded steadily after ``since``. With ``settled``, they must
-        have done so for ``stable`` seconds."""
-        for source in self.sources:
-            samples = source.samples()
-            # Within one time-out, a request that hangs has not failed yet.
-            required = source.timeout + STEADY_SECONDS if since else STEADY_SECONDS
-            if settled:
-                required = max(required, self.stable)
+    def add[S: Source](self, source: S) -> S:
+        source.stable = self.stable
+        return super().add(source)
 
-            if _streak(samples, since) < required:
-                return False
-            if since and not self._has_recovered(samples, since):
-                return False
-        return True
-
-    def _has_recovered(self, samples: list[Sample], since: float) -> bool:
-        if not self._is_stable(samples):
-            return False
-        return Outage(samples).recovery_of(Fault("", since, since)).bounded
-
-    def _is_stable(self, samples: list[Sample]) -> bool:
-        return not any(map(_failed, samples)) or _streak(samples) >= self.stable
+    def is_answering(self) -> bool:
+        """Whether the latest requests of every source have succeeded, even if not yet for ``stable`` seconds."""
+        return all(steady(source.samples()) for source in self.sources)
 
     def first_failure(self, since: float) -> float | None:
         """Returns the earliest time from ``since`` on at which a request failed; None if none did."""
         times = []
         for source in self.sources:
             for sample in source.samples():
-                if _failed(sample) and sample.done >= since:
+                if sample.failed and sample.done >= since:
                     times.append(sample.done)
         return min(times, default=None)
 
@@ -117,30 +102,23 @@ class Monitor:
     def recoveries(self) -> list[tuple[Fault, Interval]]:
         """Returns each fault with the recovery time of the slowest source.
 
-        A fault during an outage does not restart the clock: its failures count towards the earlier
-        fault.
+        A fault while any source is down does not restart the clock: the failures of all sources count towards the
+        earlier fault.
         """
-        series = [source.samples() for source in self.sources]
-        if not series:
+        outages = [source.outage() for source in self.sources]
+        if not outages:
             return []
 
         faults: list[Fault] = []
         for fault in sorted(self.faults, key=lambda fault: fault.start):
-            if not faults or self._was_stable_before(fault.start, series):
+            if not faults or all(_was_up(outage, fault.start) for outage in outages):
                 faults.append(fault)
 
         recoveries = []
         for fault in faults:
-            times = [Outage(samples, faults).recovery_of(fault) for samples in series]
+            times = [replace(outage, faults=faults).recovery_of(fault) for outage in outages]
             recoveries.append((fault, worst(times)))
         return recoveries
-
-    def _was_stable_before(self, time: float, series: list[list[Sample]]) -> bool:
-        for samples in series:
-            earlier = [sample for sample in samples if sample.sent < time]
-            if not self._is_stable(earlier):
-                return False
-        return True
 
     def compare_writes(self, fault: Fault) -> str:
         """Records the data loss since the last call, and returns its description. Empty if the data cannot be read."""
@@ -212,8 +190,7 @@ class Monitor:
             return _NOT_MEASURED
 
         source = self.sources[0]
-        outage = Outage(sorted(source.samples()), self.faults)
-        (judgement,) = outage.judgements(Objective((clause,)))
+        (judgement,) = source.outage().judgements(Objective((clause,)))
 
         # From a fraction to a percentage.
         value = judgement.value / 0.01 if clause.unit == "%" else judgement.value
@@ -221,15 +198,10 @@ class Monitor:
         return ObjectiveResult(value, judgement.verdict, method)
 
 
-def _failed(sample: Sample) -> bool:
-    """Whether the service failed a request. A missed request says nothing about the service."""
-    return sample.outcome not in {RequestOutcome.OK, RequestOutcome.MISSED}
-
-
-def _streak(samples: list[Sample], since: float = 0.0) -> float:
-    """Returns for how many seconds requests have succeeded since both ``since`` and the last failure."""
-    start = max([since, *(sample.sent for sample in samples if _failed(sample))])
-    successes = [sample.sent for sample in samples if sample.ok and sample.sent > start]
-    if len(successes) >= STEADY_COUNT:
-        return max(successes) - min(successes)
-    return 0.0
+def _was_up(outage: Outage, time: float) -> bool:
+    """Whether a source had never failed by that time, or had recovered."""
+    # What happened then may have broken a request that was in flight.
+    earlier = [s for s in outage.samples if (s.sent if s.ok else s.done or s.scheduled) <= time]
+    return not any(sample.failed for sample in earlier) or bool(
+        steady(earlier, stable=outage.stable)
+    )

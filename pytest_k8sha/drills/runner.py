@@ -41,7 +41,6 @@ class Runner:
         self.context: Context | None = None
         self.interrupted = threading.Event()
         self.error: BaseException | None = None
-        self._clients = ExitStack()
         self._inputs: tuple[drill_record.InputFile, ...] = ()
         self._diagnosis: drill_record.Diagnosis | None = None
 
@@ -168,19 +167,16 @@ class Runner:
         spec = self.drill.spec
         monitor = context.monitor
         complete = False
-        stack = self._clients
         watcher = OutageWatcher(context)
         try:
             if spec.probe:
-                monitor.sources.append(clients.start_probe(spec.probe, context.environment, stack))
+                monitor.add(clients.start_probe(spec.probe, context.environment, monitor))
             if spec.ledger:
-                monitor.writes = clients.start_ledger(spec.ledger, context.environment, stack)
-                monitor.sources.append(
-                    clients.Source(monitor.writes.name, monitor.writes.samples, spec.ledger.timeout)
-                )
+                monitor.writes = clients.start_ledger(spec.ledger, context.environment, monitor)
+                monitor.add(monitor.writes)
             if monitor.sources:
-                stack.enter_context(watcher)
-            if not context.wait(monitor.is_up, SETTLE):
+                monitor.enter_context(watcher)
+            if not context.wait(monitor.is_answering, SETTLE):
                 raise Inconclusive(
                     f"the service is not up before the first step; {monitor.state()}"
                 )
@@ -261,7 +257,7 @@ class Runner:
             context.notify("abort", "aborted", self._safe(abort_reason))
 
         try:
-            self._clients.close()
+            context.monitor.close()
         except (K8shaError, OSError) as error:
             context.leftovers.append(str(error))
         finally:

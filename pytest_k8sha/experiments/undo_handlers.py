@@ -109,7 +109,7 @@ def _fail_back_in_cluster(cluster: ConnectedCluster, undo: Mapping[str, Any]) ->
 
 
 def _delete_ledger(undo: Mapping[str, Any]) -> None:
-    from pytest_k8sha.experiments.failover.scenarios.traffic import forget
+    from pytest_k8sha.experiments.failover.scenarios.service_writes import forget
 
     forget(undo["url"], _TIMEOUT)
 

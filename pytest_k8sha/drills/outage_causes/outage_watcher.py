@@ -11,7 +11,6 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.drills.continuity.drill_record import Diagnosis
 from pytest_k8sha.drills.outage_causes.diagnosis import diagnose
 from pytest_k8sha.experiments.probes.polling import Poller
-from pytest_k8sha.experiments.probes.sample import RequestOutcome
 
 if TYPE_CHECKING:
     from pytest_k8sha.drills.context import Context
@@ -107,7 +106,7 @@ class OutageWatcher(Poller):
             return max(spans, key=lambda span: span[1] - span[0])
 
         # The service may be down without any fault.
-        return (0.0, 0.0) if monitor.is_up() else (0.0, math.inf)
+        return (0.0, 0.0) if monitor.is_answering() else (0.0, math.inf)
 
     def _captures_during(self, start: float, end: float) -> list[Capture]:
         """Returns the captures of this period after which requests still failed."""
@@ -135,11 +134,7 @@ class OutageWatcher(Poller):
             samples = [
                 sample for sample in source.samples() if start <= sample.done and sample.sent <= end
             ]
-            failed = [
-                sample
-                for sample in samples
-                if sample.outcome not in {RequestOutcome.OK, RequestOutcome.MISSED}
-            ]
+            failed = [sample for sample in samples if sample.failed]
             if failed:
                 last = (
                     failed[-1].detail

@@ -51,7 +51,7 @@ def wait(context: Context, step: DrillStep) -> StepOutcome:
         return StepOutcome(f"waited {text_of(step.wait)}")
     if isinstance(step.wait, Condition):
         return _await_object(context, step, step.wait)
-    if context.await_recovery(clock.now(), step.timeout, settled=True):
+    if context.await_recovery(clock.now(), step.timeout):
         return StepOutcome("the service is up")
 
     # The missed RTO is the finding.
@@ -115,7 +115,7 @@ def switch(context: Context, step: DrillStep, member: str) -> StepOutcome:
         # A switch can interrupt the service, so the recovery from it is measured like that from a fault.
         fault = Fault(step.name, start, clock.now())
         if context.armed:
-            context.monitor.faults.append(fault)
+            context.monitor.mark(fault)
             context.fault = context.fault or fault
         return True
 

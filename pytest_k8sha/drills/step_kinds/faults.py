@@ -117,7 +117,7 @@ class ExperimentStep:
             ):
                 return
 
-        self._recovered = context.await_recovery(since, deadline.left, settled=True)
+        self._recovered = context.await_recovery(since, deadline.left)
         if self._recovered and (comparison := context.monitor.compare_writes(self._fault)):
             context.recorder.event("data complete", comparison, step=step_id(self._location))
 
@@ -146,7 +146,7 @@ class ExperimentStep:
         match phase.name, has_ended:
             case "inject", False:
                 self._fault.start, context.fault = now, self._fault
-                context.monitor.faults.append(self._fault)
+                context.monitor.mark(self._fault)
                 context.environment.stopped_nodes |= nodes
                 context.recorder.event(
                     "fault", f"{order.title}: {plan.names}", step=identifier, at=now
@@ -156,7 +156,7 @@ class ExperimentStep:
             case "recover", False if experiment.engine.lasts(plan):
                 context.monitor.unrecovered |= not self._recovered
                 self._removal.start = now
-                context.monitor.faults.append(self._removal)
+                context.monitor.mark(self._removal)
                 context.monitor.removals.append(now)
             case "recover", True if self._removal.start:
                 self._removal.end = now
@@ -170,7 +170,7 @@ def external_fault(
 ) -> StepOutcome:
     """Runs a step with ``event: fault``. Only a failed request proves that it had an effect."""
     fault = context.fault = Fault(step.name, clock.now())
-    context.monitor.faults.append(fault)
+    context.monitor.mark(fault)
     context.recorder.event("fault", step.name, step=step_id(location), at=fault.start)
     outcome = action()
     fault.end = clock.now()

@@ -78,7 +78,7 @@ def run(context: Context, step: DrillStep, workflow: Workflow, location: Locatio
         ended = clock.now()
         seconds = deadline.spent
         timeout = max(window + monitor.stable, deadline.left if status.succeeded else 0.0)
-        recovered = context.await_recovery(ended, timeout, settled=True)
+        recovered = context.await_recovery(ended, timeout)
         if not recovered and monitor.first_failure(clock.now() - window) is None:
             return StepOutcome(
                 f"the state of the service is unknown; {monitor.state()}", Verdict.INCONCLUSIVE

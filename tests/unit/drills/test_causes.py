@@ -13,7 +13,6 @@ from pytest_k8sha.core.errors import ApiError
 from pytest_k8sha.core.kubernetes.objects import Object
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.safety.redact import Redactor
-from pytest_k8sha.drills.clients import Source
 from pytest_k8sha.drills.context import Context
 from pytest_k8sha.drills.continuity.drill_record import Cause, Diagnosis
 from pytest_k8sha.drills.monitor import Monitor
@@ -26,6 +25,7 @@ from pytest_k8sha.experiments.failover.mechanisms.base import Status
 from pytest_k8sha.experiments.probes.objective import Clause
 from pytest_k8sha.experiments.probes.outage import Fault
 from pytest_k8sha.experiments.probes.sample import RequestOutcome, Sample
+from pytest_k8sha.experiments.probes.source import Source
 from tests.unit.experiments.databases.fakes import Member, World, primary, replica
 
 NOW = datetime(2026, 3, 10, 9, tzinfo=UTC)
@@ -264,12 +264,10 @@ def kept(
         )
         for k, time in enumerate(times)
     ]
-    monitor = Monitor(
-        1.0,
-        [Source("requests", samples.copy, 1.0)],
-        faults=[Fault("fault", 10, 10.1)],
-        removals=[removal],
-    )
+    monitor = Monitor(1.0)
+    monitor.add(Source("requests", samples.copy, rate=5, timeout=1.0))
+    monitor.mark(Fault("fault", 10, 10.1))
+    monitor.removals.append(removal)
     drill = SimpleNamespace(objectives={"rto": Clause("rto", "<=", 20, "rto <= 20s")})
     watcher = OutageWatcher(
         cast("Context", SimpleNamespace(monitor=monitor, drill=drill, abort_reason=""))

@@ -9,14 +9,17 @@ import pytest
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.model import Verdict
-from pytest_k8sha.drills.clients import Source, Writes
+from pytest_k8sha.drills import spec
+from pytest_k8sha.drills.clients import Writes
 from pytest_k8sha.drills.monitor import Monitor
 from pytest_k8sha.experiments.faults.abort import Abort
 from pytest_k8sha.experiments.probes.objective import Clause
 from pytest_k8sha.experiments.probes.outage import Fault
 from pytest_k8sha.experiments.probes.sample import RequestOutcome, Sample
+from pytest_k8sha.experiments.probes.source import Source
 from pytest_k8sha.experiments.writes.data_loss import writes
 from pytest_k8sha.experiments.writes.data_loss.ledger import Ledger
+from pytest_k8sha.experiments.writes.data_loss.writer import LedgerWriter
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -25,17 +28,25 @@ if TYPE_CHECKING:
 RTO, RPO = Clause("rto", "<=", 30, ""), Clause("rpo", "<=", 0, "")
 
 
-def monitor(
-    is_down: Callable[[float], bool], *faults: float, outcome: RequestOutcome = RequestOutcome.ERROR
-) -> Monitor:
+def source(
+    is_down: Callable[[float], bool], outcome: RequestOutcome = RequestOutcome.ERROR
+) -> Source:
     """Of 100 seconds with five samples each."""
     samples = [
         Sample(k, k / 5, k / 5, k / 5 + 0.01, outcome if is_down(k / 5) else RequestOutcome.OK)
         for k in range(1, 500)
     ]
-    return Monitor(
-        5, [Source("probe", samples.copy, 1)], faults=[Fault("fault", at, at) for at in faults]
-    )
+    return Source("probe", samples.copy, rate=5, timeout=1)
+
+
+def monitor(
+    is_down: Callable[[float], bool], *faults: float, outcome: RequestOutcome = RequestOutcome.ERROR
+) -> Monitor:
+    measured = Monitor(5)
+    measured.add(source(is_down, outcome))
+    for at in faults:
+        measured.mark(Fault("fault", at, at))
+    return measured
 
 
 @pytest.mark.parametrize(
@@ -76,6 +87,26 @@ def test_recovery_time(measured: Monitor, seconds: float, verdict: Verdict) -> N
     assert (seconds in measurement.value, measurement.verdict) == (True, verdict)
 
 
+def test_a_switch_restarts_no_clock_while_another_source_is_down() -> None:
+    """The writes fail until the switch, which then breaks the requests. The service was down all that time."""
+    measured = monitor(lambda t: 30 <= t < 50)
+    measured.add(source(lambda t: 10 <= t < 30))
+    for at in (10, 30):
+        measured.mark(Fault("fault", at, at))
+
+    result = measured.measure(RTO)
+
+    assert result.value
+    assert (40 in result.value, result.verdict) == (True, Verdict.FAILED)
+
+
+def test_successes_for_less_than_the_stable_period_give_no_recovery_time() -> None:
+    result = monitor(lambda t: 90 <= t < 97, 90).measure(RTO)
+
+    assert result.value
+    assert (result.value.bounded, result.verdict) == (False, Verdict.INCONCLUSIVE)
+
+
 def test_removing_the_fault_is_no_recovery() -> None:
     """A service that came back because the drill ended the fault has not met its RTO."""
     measured = monitor(lambda t: 10 <= t < 15, 10, 15)
@@ -85,9 +116,9 @@ def test_removing_the_fault_is_no_recovery() -> None:
 
 def test_partial_outage_is_not_up() -> None:
     """A few successes between failures are no recovery, and neither are old ones."""
-    assert monitor(lambda t: t < 90).is_up(10, settled=True)
-    assert not monitor(lambda t: t % 4 == 0).is_up(10)
-    assert not monitor(lambda _: False).is_up(100)
+    assert monitor(lambda t: t < 90).is_steady(10)
+    assert not monitor(lambda t: t % 4 == 0).is_steady(10)
+    assert not monitor(lambda _: False).is_steady(100)
 
 
 def test_silent_probe_aborts(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -125,7 +156,8 @@ def test_one_lost_write_misses_an_rpo_of_zero(
     ledger.close()
     if lost is not None:
         del store.records[lost]
-    measured = Monitor(5, writes=Writes("writes", ledger, store))
+    measured = Monitor(5)
+    measured.writes = Writes("the store", LedgerWriter(ledger, store), spec.Ledger())
     measured.compare_writes(fault)
     assert "0 lost" in measured.compare_writes(fault)
     assert measured.measure(RPO).verdict is verdict

@@ -26,7 +26,7 @@ from pytest_k8sha.experiments.failover.scenarios import cluster_faults
 from pytest_k8sha.experiments.failover.scenarios.alert_watch import AlertWatcher, watch_alerts
 from pytest_k8sha.experiments.failover.scenarios.ledger_detection import missing_ledger
 from pytest_k8sha.experiments.failover.scenarios.read_traffic import ReadTraffic
-from pytest_k8sha.experiments.failover.scenarios.traffic import Traffic
+from pytest_k8sha.experiments.failover.scenarios.traffic import LedgerTraffic, Traffic
 from pytest_k8sha.experiments.probes.outage import Fault
 
 if TYPE_CHECKING:
@@ -102,13 +102,15 @@ class DrillEnvironment:
     def traffic(self) -> Traffic:
         """Returns the traffic of users, and of the clients that connect directly to the two members."""
         if self.read_only_reason:
-            return ReadTraffic(self.plan, self.mechanism, self.folder, self.clusters[self.primary])
+            return ReadTraffic(self.plan, self.mechanism, self.clusters[self.primary])
         direct_urls = {
             name: url
             for name in (self.primary, self.standby)
             if (url := self.plan.members[name].url)
         }
-        return Traffic(self.plan.service, direct_urls, self.folder, self.clusters[self.primary])
+        return LedgerTraffic(
+            self.plan.service, self.clusters[self.primary], direct_urls, self.folder
+        )
 
     def alert_watcher(self, part: ClusterPart) -> AbstractContextManager[AlertWatcher | None]:
         """Returns a watch on the plan's alerts. They apply only to the loss of a whole cluster."""
@@ -124,18 +126,21 @@ class DrillEnvironment:
         Raises the same as `await_ready`.
         """
         with self._warmed_up() as traffic:
-            # If the block does not complete its failback, this journal entry says how to move users back.
-            patched = self.plan.mechanism.object
-            cluster = self.clusters[patched.cluster if patched else self.primary]
-            undo_spec = {"of": PATCH if patched else HOME, "plan": str(self.path)}
-            entry = undo.begin(
-                cluster,
-                f"the users of {self.primary}",
-                undo_spec=undo_spec,
-                outlives_cluster=patched is None,
-            )
+            cluster, entry = self.journal_failback()
             yield traffic
             undo.end(cluster, entry)
+
+    def journal_failback(self) -> tuple[ConnectedCluster, int]:
+        """Journals how the teardown or `k8sha recover` moves users back to the primary. Returns the entry.
+
+        :meta private:
+        """
+        patched = self.plan.mechanism.object
+        cluster = self.clusters[patched.cluster if patched else self.primary]
+        undo_spec = {"of": PATCH if patched else HOME, "plan": str(self.path)}
+        subject = f"the users of {self.primary}"
+        entry = undo.begin(cluster, subject, undo_spec=undo_spec, outlives_cluster=patched is None)
+        return cluster, entry
 
     @contextmanager
     def _warmed_up(self) -> Iterator[Traffic]:

@@ -7,13 +7,10 @@ from contextlib import suppress
 from http import HTTPStatus
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.clusters.cleanup import undo
-from pytest_k8sha.clusters.cleanup.undo_names import BOOK
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, WaitTimeout
-from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.network import http_request
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.experiments.failover.scenarios.traffic import forget
+from pytest_k8sha.experiments.failover.scenarios.service_writes import Book
 from pytest_k8sha.experiments.probes.target import Target
 
 if TYPE_CHECKING:
@@ -35,22 +32,22 @@ def missing_ledger(service: Service, cluster: ConnectedCluster) -> str:
     if service.ledger is False:
         return "the plan says service.ledger: false"
 
-    url = f"{service.url.rstrip('/')}/{nonce('trial')}"
-    entry = undo.begin(cluster, f"the records {url}", undo_spec={"of": BOOK, "url": url})
+    book = Book(service.url, cluster)
     stored = False
     try:
         remedy = "start the service, or set service.ledger: false if it does not accept writes"
-        status = first_answer("PUT", f"{url}/1", _PAYLOAD, remedy=remedy).status
+        status = first_answer("PUT", f"{book.url}/1", _PAYLOAD, remedy=remedy).status
         stored = status < 300
         reason = f"a PUT returned {status}"
         if stored:  # some servers answer every request with 200
-            stored = _is_ledger(first_answer("GET", url, remedy=remedy))
+            stored = _is_ledger(first_answer("GET", book.url, remedy=remedy))
             reason += ", and its record cannot be read"
     finally:
         with suppress(K8shaError):  # the end of the run tries again, and reports it
             if stored:
-                forget(url, _REQUEST_TIMEOUT)
-            undo.end(cluster, entry)
+                book.delete()
+            else:
+                book.release()
 
     if service.ledger and not stored:
         remedy = "make service.url accept PUT URL/BOOK/NUMBER and GET URL/BOOK, or set service.ledger: false"

@@ -6,20 +6,18 @@ import re
 from bisect import bisect_left
 from contextlib import suppress
 from dataclasses import replace
-from pathlib import Path
-from typing import TYPE_CHECKING, Self
+from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.errors import Inconclusive, WaitTimeout
+from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.network import http_request
 from pytest_k8sha.experiments.failover.mechanisms.base import Mechanism, MechanismFailed
 from pytest_k8sha.experiments.failover.scenarios import ledger_detection
 from pytest_k8sha.experiments.failover.scenarios.mechanism_watch import Look
-from pytest_k8sha.experiments.failover.scenarios.traffic import Traffic, Writes
-from pytest_k8sha.experiments.probes.availability import availability
+from pytest_k8sha.experiments.failover.scenarios.traffic import Traffic
 from pytest_k8sha.experiments.probes.clients.protocols import KEPT
-from pytest_k8sha.experiments.probes.measurement import Measurement
-from pytest_k8sha.experiments.probes.outage import Fault, Outage
+from pytest_k8sha.experiments.probes.outage import MIN_REQUESTS, Fault
+from pytest_k8sha.experiments.probes.recovery import steady
 from pytest_k8sha.experiments.probes.sample import RequestOutcome, Sample
 from pytest_k8sha.experiments.probes.target import Target
 from pytest_k8sha.experiments.writes.data_loss.split_brain import AcknowledgedWrite
@@ -28,10 +26,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.experiments.failover.plan import Plan
 
-STREAK = 20
-"""Consecutive successful reads after which users count as served."""
-GAPS = 10
-"""If only some reads failed, the streak must be this many times the mean gap between two failures."""
 STATUS_PERIOD = 0.2
 NAME_THE_MEMBER = "set service.header or service.body to identify the cluster that sent a response"
 
@@ -44,42 +38,30 @@ class ReadTraffic(Traffic):
     Entering raises `Inconclusive` if the service does not respond reliably.
     """
 
-    def __init__(
-        self, plan: Plan, mechanism: Mechanism, folder: Path, cluster: ConnectedCluster
-    ) -> None:
-        super().__init__(plan.service, {}, folder, cluster)
+    def __init__(self, plan: Plan, mechanism: Mechanism, cluster: ConnectedCluster) -> None:
+        super().__init__(plan.service, cluster)
         self._plan = plan
         self._mechanism = mechanism
         self._statuses: list[Look] = []
-        self.neighbours = {}
 
-    def __enter__(self) -> Self:
+    def _start(self) -> None:
         target = self._target()
-        timeout = ledger_detection.STARTUP_TIMEOUT + STREAK / self.rate
         self.by_status = not (target.instance or target.parse)
         self._poll()
-        self.measurement = Measurement()
-        with self.measurement as measurement:
-            self.probe = measurement.add_probe(
-                availability(
-                    target, rate=self.rate, timeout=self.timeout, journal=self.cluster.guard.journal
-                )
-            )
-            try:
-                self.until(
-                    lambda: self._streak(0.0) and self.answers(), timeout, "users are served"
-                )
-            except WaitTimeout as error:
-                outage = self.probe.outage()
-                problem = f"{outage.failed} of {outage.sent} reads of {target.name} failed before any fault"
-                remedy = f"repair the service, or raise service.timeout ({self.timeout:g} s)"
-                raise Inconclusive(problem, remedy=remedy) from error
-            self._stack = measurement.pop_all()
-        return self
+        self._start_probe(target)
 
-    @property
-    def sorts(self) -> dict[str, Writes]:
-        return {}
+        # That many reads also show whether the members share them.
+        def is_served() -> bool:
+            return self.is_steady() and len(self.answers()) >= MIN_REQUESTS
+
+        timeout = ledger_detection.STARTUP_TIMEOUT + MIN_REQUESTS / self.rate
+        if not self.until(is_served, timeout, "users are served"):
+            outage = self.probe.outage()
+            problem = (
+                f"{outage.failed} of {outage.sent} reads of {target.name} failed before any fault"
+            )
+            remedy = f"repair the service, or raise service.timeout ({self.service.timeout:g} s)"
+            raise Inconclusive(problem, remedy=remedy)
 
     def answers(self) -> list[AcknowledgedWrite]:
         """The successful reads whose member is known."""
@@ -90,34 +72,17 @@ class ReadTraffic(Traffic):
             if member
         ]
 
-    def write_outage(self) -> Outage:
-        return Outage([])
-
-    def served(self, fault: Fault) -> bool:
-        return (
-            bool(self._streak(fault.end or fault.start))
-            and self.probe.outage().recovery_of(fault).bounded
-        )
-
     def taken_over(self, first: str, fault: Fault) -> bool:
         """Whether ``first`` has stopped serving. If members share reads, a response from another one is not enough."""
-        members = {self._member(sample) for sample in self._streak(fault.end or fault.start)} - {""}
-        return bool(members) and first not in members and self.served(fault)
-
-    def _streak(self, since: float) -> list[Sample]:
-        """Returns the latest reads if enough succeeded in a row. Stops at a request in flight, which may still fail."""
-        samples = sorted(self.probe.samples(), key=lambda sample: sample.k)
-        # `k` numbers the requests, so this keeps those before the first gap.
-        completed = [s for index, s in enumerate(samples) if s.k == samples[0].k + index]
-        sent = [
-            sample
-            for sample in completed
-            if sample.outcome is not RequestOutcome.MISSED and sample.sent >= since
+        # Its responses count as failures, so the run without them must be longer than chance explains.
+        without_first = [
+            sample._replace(outcome=RequestOutcome.ERROR)
+            if sample.ok and self._member(sample) == first
+            else sample
+            for sample in self.probe.samples()
         ]
-        failed = [index for index, sample in enumerate(sent) if not sample.ok]
-        needed = max(STREAK, GAPS * (failed[-1] - failed[0]) // len(failed)) if failed else STREAK
-        streak = sent[failed[-1] + 1 :] if failed else sent
-        return streak[-needed:] if len(streak) >= needed else []
+        after_fault = [sample for sample in steady(without_first) if sample.sent > fault.start]
+        return any(map(self._member, after_fault)) and self.served(fault)
 
     def _poll(self) -> None:
         """Reads the status in the scenario's thread, so that it never overlaps a command."""
@@ -192,7 +157,8 @@ class ReadTraffic(Traffic):
         try:
             return (
                 url is not None
-                and _match(pattern, http_request.ask("GET", url, timeout=self.timeout).text) == name
+                and _match(pattern, http_request.ask("GET", url, timeout=self.service.timeout).text)
+                == name
             )
         except OSError:
             return False

@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.experiments.backups.reliability import Rta
 from pytest_k8sha.experiments.probes.interval import Interval
-from pytest_k8sha.experiments.probes.sample import RequestOutcome
 
 if TYPE_CHECKING:
     from pytest_k8sha.experiments.failover.scenarios.trial import Trial
@@ -28,13 +27,8 @@ def parts(trial: Trial) -> Rta:
     restored = trial.given.start if trial.given else inf
     recovery = trial.recovery()
     served = loss.start + recovery.hi
-    samples = [*trial.reads.samples, *trial.writes.samples]
-    during_fault = (sample for sample in samples if loss.start <= sample.done < restored)
-    failed = [
-        sample.done
-        for sample in during_fault
-        if sample.outcome not in {RequestOutcome.OK, RequestOutcome.MISSED}
-    ]
+    failures = [*trial.reads.failures, *trial.writes.failures]
+    failed = [sample.done for sample in failures if loss.start <= sample.done < restored]
     if not failed:
         raise Inconclusive("no user request failed, so there was nothing to recover from")
     if not recovery.bounded or served > restored:

@@ -7,11 +7,12 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from math import inf
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.errors import Inconclusive, K8shaError, WaitTimeout
+from pytest_k8sha.core.errors import Inconclusive, WaitTimeout
 from pytest_k8sha.experiments.failover.mechanisms.base import MechanismFailed, SwitchRefused
 from pytest_k8sha.experiments.failover.scenarios.cluster_faults import (
     ANSWERS,
@@ -21,17 +22,22 @@ from pytest_k8sha.experiments.failover.scenarios.cluster_faults import (
 )
 from pytest_k8sha.experiments.failover.scenarios.mechanism_watch import Watch
 from pytest_k8sha.experiments.failover.scenarios.read_traffic import NAME_THE_MEMBER
-from pytest_k8sha.experiments.failover.scenarios.traffic import MIN_RESPONSES, Traffic
 from pytest_k8sha.experiments.failover.scenarios.trial import Trial, return_time
 from pytest_k8sha.experiments.probes import summary as probes_summary
+from pytest_k8sha.experiments.probes.interval import worst
 from pytest_k8sha.experiments.probes.outage import Fault, span
+from pytest_k8sha.experiments.probes.recovery import LONGEST_STEADY
 
 if TYPE_CHECKING:
     from pytest_k8sha.experiments.failover.scenarios.environment import DrillEnvironment, Failback
+    from pytest_k8sha.experiments.failover.scenarios.traffic import Traffic
     from pytest_k8sha.experiments.faults.experiment import Experiment
 
 SECOND_FAULT_RATIO = 2.0
 """A second fault must last this many times as long as the first failover took, to be able to trigger another one."""
+
+MIN_RESPONSES = 10
+"""The responses after a command that show which member serves."""
 
 _MARGIN = 2.0
 """Seconds to wait beyond an objective, so that it is certainly missed."""
@@ -43,7 +49,6 @@ def lose(stage: DrillEnvironment, part: ClusterPart) -> Trial:
     Before restoring, also waits until the plan's alerts have notified a receiver or are late. Raises what
     `Experiment.running` and `DrillEnvironment.ready` raise.
     """
-    timeout = stage.plan.objectives.rto + stage.plan.service.timeout + _MARGIN
     loss_during_fault = None
     read_back_at = 0.0
     experiment = stage.experiment(stage.primary, part)
@@ -54,29 +59,21 @@ def lose(stage: DrillEnvironment, part: ClusterPart) -> Trial:
     ):
         with experiment.running():
             fault = _mark(traffic, experiment)
-            _await(
-                traffic,
-                lambda: traffic.taken_over(stage.primary, fault),
-                timeout,
-                "another member serves users",
-            )
-            taken_over = traffic.taken_over(stage.primary, fault)
-            if stage.read_only_reason:
+            taken_over = _await_takeover(stage, traffic, fault)
+            if traffic.writes is None:
                 read_back_at = clock.now() if taken_over else 0.0
             elif traffic.served(fault) or any(
                 ack.member == stage.standby for ack in traffic.answers()
             ):
                 # Only then is there a member to read from.
                 with suppress(WaitTimeout):
-                    loss_during_fault = traffic.loss(traffic.users, span(fault))
+                    loss_during_fault = traffic.writes.compare(traffic.writes.users, span(fault))
                     read_back_at = clock.now()
 
             if alerts:
                 alerts.await_told(fault)
             # Later errors are caused by the restore, not by the fault.
-            restored = traffic.measurement.mark(
-                Fault(f"{stage.primary} is given back", clock.now())
-            )
+            restored = traffic.mark(Fault(f"{stage.primary} is given back", clock.now()))
 
         fault.undone = restored.end = clock.now()
         watch.end()
@@ -121,6 +118,23 @@ def lose(stage: DrillEnvironment, part: ClusterPart) -> Trial:
     return trial
 
 
+def _await_takeover(stage: DrillEnvironment, traffic: Traffic, fault: Fault) -> bool:
+    """Returns whether another member serves users steadily. Waits until the RTO is certainly missed."""
+    rto = stage.plan.objectives.rto
+    taken_over = partial(traffic.taken_over, stage.primary, fault)
+    timeout = rto + stage.plan.service.timeout + _MARGIN
+    if traffic.until(taken_over, timeout, "another member serves users"):
+        return True
+
+    # After intermittent failures, a recovery just within the RTO takes longer to be confirmed.
+    def is_decided() -> bool:
+        recoveries = [source.outage().recovery_of(fault) for source in traffic.sources]
+        return traffic.served(fault) or worst(recoveries).lo > rto
+
+    traffic.until(is_decided, LONGEST_STEADY, "the recovery is confirmed")
+    return taken_over()
+
+
 def planned_switch(stage: DrillEnvironment, action: str) -> Trial:
     """Runs a ``switch`` to the standby or a ``drain`` of the primary, without a fault, and then fails back.
 
@@ -132,7 +146,7 @@ def planned_switch(stage: DrillEnvironment, action: str) -> Trial:
     command: Callable[[str], None] = mechanism.switch if action == "switch" else mechanism.drain
     member = stage.standby if action == "switch" else stage.primary
     with stage.under_traffic() as traffic:
-        with traffic.measurement.fault(f"{action} is ordered") as mark:
+        with traffic.fault(f"{action} is ordered") as mark:
             answer = _send_command(command, member)
         _await_responses(
             traffic, span(mark.fault).hi + pause, pause + stage.plan.service.timeout + _MARGIN
@@ -150,19 +164,15 @@ def refuse(stage: DrillEnvironment) -> Trial:
     experiment = stage.experiment(stage.standby, SERVERS)
     with stage.under_traffic() as traffic:
         with experiment.running() as live:
-            with traffic.measurement.fault(
-                f"{stage.standby}, which is sick, is ordered to serve"
-            ) as mark:
+            with traffic.fault(f"{stage.standby}, which is sick, is ordered to serve") as mark:
                 answer = _send_command(stage.mechanism.switch, stage.standby)
 
             if "refused" not in answer:  # the switchover may be in progress
                 live.hold(stage.plan.objectives.pause)
 
-            _await(traffic, lambda: traffic.served(mark.fault), timeout, "users are served")
+            traffic.until(lambda: traffic.served(mark.fault), timeout, "users are served")
             # Later errors are caused by the restore, not by the switchover.
-            restored = traffic.measurement.mark(
-                Fault(f"{stage.standby} is given back", clock.now())
-            )
+            restored = traffic.mark(Fault(f"{stage.standby} is given back", clock.now()))
 
         restored.end = clock.now()
         failback = _fail_back(stage, traffic)
@@ -184,7 +194,7 @@ def flap(stage: DrillEnvironment) -> Trial:
     with stage.under_traffic() as traffic:
         with first_loss.running():
             fault = _mark(traffic, first_loss)
-            _await(traffic, lambda: traffic.served(fault), timeout, "users are served again")
+            traffic.until(lambda: traffic.served(fault), timeout, "users are served again")
 
         takeover = _first_write(traffic, stage.standby, fault)
         ratio = 0.0
@@ -196,13 +206,12 @@ def flap(stage: DrillEnvironment) -> Trial:
                 left = objectives.calm - (clock.now() - takeover)
                 hold = min(SECOND_FAULT_RATIO * took, max(0.0, left - _MARGIN))
                 goal = "the primary writes again"  # a timeout is the expected outcome
-                _await(
-                    traffic, lambda: _first_write(traffic, stage.primary, second_fault), hold, goal
+                traffic.until(
+                    lambda: _first_write(traffic, stage.primary, second_fault), hold, goal
                 )
                 ratio = (clock.now() - second_fault.start) / took
 
-            _await(
-                traffic,
+            traffic.until(
                 lambda: traffic.served(second_fault),
                 objectives.rto,
                 "users are served again",
@@ -220,7 +229,7 @@ def flap(stage: DrillEnvironment) -> Trial:
 def _mark(traffic: Traffic, experiment: Experiment) -> Fault:
     """Adds the injection of a running experiment to the timeline of the traffic."""
     report = experiment.report
-    return traffic.measurement.mark(Fault(report.title, *report.injected))
+    return traffic.mark(Fault(report.title, *report.injected))
 
 
 def _send_command(command: Callable[[str], None], member: str) -> dict[str, Any]:
@@ -257,25 +266,18 @@ def _fail_back(environment: DrillEnvironment, traffic: Traffic) -> Failback | No
     if environment.mechanism.status().active != environment.primary:
         failback = environment.fail_back()
         began = clock.now()
-        traffic.measurement.mark(failback.fault)
+        traffic.mark(failback.fault)
         timeout = environment.plan.objectives.pause + _MARGIN
-        _await(traffic, lambda: traffic.served(failback.fault), timeout, "users are served")
+        traffic.until(lambda: traffic.served(failback.fault), timeout, "users are served")
 
     _await_responses(traffic, began, 10.0)
     return failback
 
 
-def _await(traffic: Traffic, condition: Callable[[], object], timeout: float, goal: str) -> None:
-    """Like `Traffic.until`, but a timeout is not an error: the samples show how long the outage lasted."""
-    with suppress(WaitTimeout):
-        traffic.until(condition, timeout, goal)
-
-
 def _await_responses(traffic: Traffic, since: float, timeout: float) -> None:
     """Waits until users have had enough responses to requests that were sent after ``since``, or until the timeout."""
     goal = "the pause is over, and users are served"
-    _await(
-        traffic,
+    traffic.until(
         lambda: sum(a.invoked > since for a in traffic.answers()) >= MIN_RESPONSES,
         timeout,
         goal,
@@ -286,40 +288,25 @@ def _collect_trial(
     stage: DrillEnvironment, traffic: Traffic, title: str, cut: float = inf, **details: Any
 ) -> Trial:
     """Collects the observations after the traffic has ended. ``cut`` is when the primary's partition ended, if any."""
-    first = stage.primary
-    second = stage.standby
-    faults = traffic.probe.faults
     reads = traffic.probe.outage()
-    writes = traffic.write_outage()
-    losses = {}
-    unread = ""
-    try:
-        losses = traffic.losses(span(faults[0]))
-    except K8shaError as error:
-        unread = str(error)
-
-    acks = {name: group.acks() for name, group in traffic.sorts.items()} | {
-        "users": traffic.answers()
-    }
-    details |= {
-        "no_ledger": stage.read_only_reason,
-        "by_status": traffic.by_status,
-        "rate": traffic.rate,
-    }
-    summary = probes_summary.summary(traffic.probe, reads, title)
-    late = _late_responses(stage, traffic, return_time(first, acks, details.get("returned")), cut)
+    clients = traffic.writes.clients if traffic.writes else {}
+    acks = {name: client.acks() for name, client in clients.items()} | {"users": traffic.answers()}
+    failback_at = return_time(stage.primary, acks, details.get("returned"))
     return Trial(
         title,
-        first,
-        second,
-        faults,
+        stage.primary,
+        stage.standby,
+        traffic.faults,
         reads,
-        writes,
+        traffic.write_outage(),
         acks,
-        losses,
-        unread,
-        summary,
-        late=late,
+        traffic.losses,
+        traffic.unread,
+        probes_summary.summary(traffic.probe, reads, title),
+        late=_late_responses(stage, traffic, failback_at, cut),
+        no_ledger=stage.read_only_reason,
+        by_status=traffic.by_status,
+        rate=traffic.rate,
         **details,
     )
 
@@ -342,10 +329,6 @@ def _late_responses(
             default=inf,
         )
         if takeover < inf:
-            direct_clients = traffic.neighbours.get(demoted)
-            late[demoted] = (
-                direct_clients.answered(takeover, min(until, reachable_until))
-                if direct_clients
-                else 0
-            )
+            client = traffic.writes.direct.get(demoted) if traffic.writes else None
+            late[demoted] = client.answered(takeover, min(until, reachable_until)) if client else 0
     return late

@@ -11,7 +11,6 @@ from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.experiments.failover.scenarios.traffic import RATE
 from pytest_k8sha.experiments.probes.interval import Interval, worst
 from pytest_k8sha.experiments.probes.outage import Fault, Outage, span
-from pytest_k8sha.experiments.probes.sample import RequestOutcome
 from pytest_k8sha.experiments.writes.data_loss.split_brain import AcknowledgedWrite, writer_terms
 
 if TYPE_CHECKING:
@@ -99,12 +98,8 @@ class Trial:
 
     def affected_users(self, until: float) -> bool:
         """Whether a user request failed between the first fault and ``until``."""
-        samples = [sample for outage in self.outages.values() for sample in outage.samples]
-        begun = self.fault.start
-        harmless = {RequestOutcome.OK, RequestOutcome.MISSED}
-        return any(
-            begun <= sample.done < until and sample.outcome not in harmless for sample in samples
-        )
+        failures = [sample for outage in self.outages.values() for sample in outage.failures]
+        return any(self.fault.start <= sample.done < until for sample in failures)
 
     @property
     def home(self) -> float:
@@ -122,21 +117,12 @@ class Trial:
 
     def recovery(self, after: Fault | None = None) -> Interval:
         """Returns the seconds from a fault (by default the first) until both reads and writes had recovered."""
-        fault = after or self.fault
-        until = self._next(fault)
-        # A request that was in flight at the next step failed because of that step.
-        outages = [
-            replace(
-                outage, samples=[s for s in outage.samples if s.ok or not s.sent < until <= s.done]
-            )
-            for outage in self.outages.values()
-        ]
-        return worst([outage.recovery_of(fault) for outage in outages])
+        return worst([outage.recovery_of(after or self.fault) for outage in self.outages.values()])
 
     def waited(self, after: Fault) -> Interval:
         """Returns the seconds of downtime between a step and the next one. The duration of the step itself does not
         count: a cluster may take a minute to start without affecting users."""
-        until = self._next(after)
+        until = min((step.start for step in self.faults if step.start > after.start), default=inf)
         totals = []
         for outage in self.outages.values():
             samples = [s for s in outage.samples if s.ok or after.start <= s.done < until]
@@ -146,10 +132,6 @@ class Trial:
                 replace(outage, samples=[s for s in samples if first <= s.sent <= last]).total
             )
         return worst(totals)
-
-    def _next(self, fault: Fault) -> float:
-        """Returns when the step after this one began; infinity for the last step."""
-        return min((other.start for other in self.faults if other.start > fault.start), default=inf)
 
 
 def return_time(

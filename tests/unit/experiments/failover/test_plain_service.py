@@ -23,7 +23,7 @@ from tests.unit.experiments.failover.test_scenarios import Losing, Square, left
 
 @pytest.fixture
 def shop(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Shop]:
-    monkeypatch.setattr("pytest_k8sha.experiments.probes.outage.STEADY_SECONDS", 0.125)
+    monkeypatch.setattr("pytest_k8sha.experiments.probes.recovery.STEADY_SECONDS", 0.125)
     monkeypatch.setattr(
         "pytest_k8sha.experiments.failover.scenarios.read_traffic.STATUS_PERIOD", 0.02
     )

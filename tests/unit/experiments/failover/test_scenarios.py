@@ -131,8 +131,10 @@ class Square(DrillEnvironment):
 def _quick(monkeypatch: pytest.MonkeyPatch) -> None:
     """Users come eight times as often as in earnest, and who waits for them is done in a fraction of the time."""
     monkeypatch.setattr("pytest_k8sha.experiments.failover.scenarios.traffic.RATE", 80.0)
-    monkeypatch.setattr("pytest_k8sha.experiments.failover.scenarios.traffic.DIRECT_RATE", 40.0)
-    monkeypatch.setattr("pytest_k8sha.experiments.probes.outage.STEADY_SECONDS", 0.125)
+    monkeypatch.setattr(
+        "pytest_k8sha.experiments.failover.scenarios.service_writes.DIRECT_RATE", 40.0
+    )
+    monkeypatch.setattr("pytest_k8sha.experiments.probes.recovery.STEADY_SECONDS", 0.125)
 
 
 def hasty(square: Square) -> None:
@@ -404,7 +406,9 @@ def test_what_is_kept_is_read_where_it_is_written(
 ) -> None:
     """Reads are shared, and the first one after the failback is answered by west, which has everything. East has thrown
     away what was written meanwhile; which users miss, unless none of their reads ever goes there."""
-    monkeypatch.setattr("pytest_k8sha.experiments.failover.scenarios.traffic._RETRY_TIMEOUT", 1.0)
+    monkeypatch.setattr(
+        "pytest_k8sha.experiments.failover.scenarios.service_writes._RETRY_TIMEOUT", 1.0
+    )
     town: Any = square.mechanism
     answer, own, shared = town.answer, defaultdict[str, dict[str, str]](dict), [True] * share
 
@@ -546,8 +550,10 @@ def test_the_return_of_a_standby_is_not_the_order(
     square.losses["west"] = Losing(lambda: None, restore)
     trial = scenarios.refuse(square)
     order, restored = trial.faults
-    assert trial.recovery().lo <= restored.start - order.start
-    assert refuses or trial.recovery().lo > square.plan.objectives.pause
+    if refuses:
+        assert trial.recovery().hi <= restored.start - order.start
+    else:
+        assert trial.recovery().lo > square.plan.objectives.pause
 
 
 @pytest.mark.parametrize("failovers", [1, 2])

@@ -19,7 +19,7 @@ from pytest_k8sha.experiments.failover.plan import Objectives
 from pytest_k8sha.experiments.failover.scenarios.environment import Failback
 from pytest_k8sha.experiments.failover.scenarios.mechanism_watch import Look, Watch
 from pytest_k8sha.experiments.failover.scenarios.scenarios import SECOND_FAULT_RATIO
-from pytest_k8sha.experiments.failover.scenarios.traffic import Store, Writes
+from pytest_k8sha.experiments.failover.scenarios.service_writes import Client, Store
 from pytest_k8sha.experiments.failover.scenarios.trial import Trial
 from pytest_k8sha.experiments.probes.outage import Fault, Outage
 from pytest_k8sha.experiments.probes.sample import RequestOutcome, Sample
@@ -264,7 +264,7 @@ def test_a_rejected_write_counts_as_a_response_but_a_failed_connection_does_not(
     url = f"http://127.0.0.1:{server.server_port}/book"
     ledger = Ledger.open(tmp_path / "ledger")
     store = Store(url, "X-Member")
-    writes = Writes(ledger, store, url, LedgerWriter(ledger, store))
+    writes = Client(LedgerWriter(ledger, store), store, url)
     started = clock.now()
 
     def write():
