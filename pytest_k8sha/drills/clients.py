@@ -11,7 +11,6 @@ from pytest_k8sha.core.errors import ApiError, K8shaError
 from pytest_k8sha.core.kubernetes import selectors
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.drills import database_ledger
-from pytest_k8sha.drills.database_ledger import LeaderStore
 from pytest_k8sha.experiments.failover.scenarios.service_writes import (
     Book,
     ServiceWrites,
@@ -225,10 +224,8 @@ def _store(options: spec.Ledger, environment: Environment, stack: ExitStack) -> 
         )
 
     if options.database:
-        shards = database_ledger.find(
-            environment.databases(options.cluster, options.namespace or "default"), options
-        )
-        database = database_ledger.DatabaseStore([LeaderStore(shard, stack) for shard in shards])
+        databases = environment.databases(options.cluster, options.namespace or "default")
+        database = stack.enter_context(database_ledger.opened(databases, options))
         return str(database), database
 
     book = _new_book(options.url, environment, stack)

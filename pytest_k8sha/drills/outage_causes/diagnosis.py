@@ -15,7 +15,7 @@ from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.safety.secret_masks import Masks
 from pytest_k8sha.core.text import one_line, shorten
 from pytest_k8sha.drills.continuity.drill_record import Cause, Diagnosis
-from pytest_k8sha.drills.database_ledger import DatabaseStore
+from pytest_k8sha.drills.database_ledger import Shards
 from pytest_k8sha.drills.outage_causes import workload_causes
 from pytest_k8sha.drills.outage_causes.database_causes import no_primary
 from pytest_k8sha.drills.outage_causes.workload_causes import Namespace, Nodes
@@ -170,12 +170,12 @@ class _Search:
         ledger = self._spec.ledger
         writes = self._context.monitor.writes
         name = reader.cluster.name
-        if ledger and writes and isinstance(writes.store, DatabaseStore):
+        if ledger and writes and isinstance(writes.store, Shards):
             if self._context.drill.cluster_name(ledger.cluster) != name:
                 return []
 
             self.searched.append(str(writes.store))
-            causes = [no_primary(shard.database, shard.members()) for shard in writes.store.shards]
+            causes = [no_primary(shard.database, shard.statuses()) for shard in writes.store.shards]
             return [cause for cause in causes if cause]
 
         if reader.cluster.ceiling < Impact.DISRUPT or (self._spec.probe and self._spec.probe.ready):
