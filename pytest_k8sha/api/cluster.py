@@ -334,6 +334,27 @@ class Cluster(ConnectedCluster):
         ) as names:
             return names
 
+    def lose_power(
+        self,
+        reference: Reference,
+        namespace: str = "",
+        *,
+        members: Members = 1,
+        accept: Collection[str] = (),
+    ) -> list[str]:
+        """Ends the processes of pods at once, drops their writes that were not synced, and returns their names::
+
+            with cluster.writes("statefulset/db"):
+                cluster.lose_power("statefulset/db", members="all")
+
+        The pods are replaced, so they also lose an ``emptyDir``. This needs a kind cluster with the option ``disk``,
+        such as ``dev=kind,disk=4Gi``. See [power loss](fault-injection.md#power-loss).
+        """
+        with self._pod_fault(
+            "lose_power", "power-loss", reference, namespace, members, accept=accept
+        ) as names:
+            return names
+
     def drain(
         self, reference: Reference, namespace: str = "", *, timeout: float = READY_TIMEOUT
     ) -> str:

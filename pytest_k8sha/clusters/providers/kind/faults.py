@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.clusters.providers.kind.disks import NodeDisks
 from pytest_k8sha.clusters.providers.kind.engine import CONTROL_PLANE, Engine, NodeContainer
 from pytest_k8sha.clusters.providers.kind.node_processes import NodeProcesses
 from pytest_k8sha.clusters.providers.kind.partitions import Partitions
@@ -226,6 +227,7 @@ class KindFaults:
             self._up(container)
 
         for node in self._nodes():
+            NodeDisks(self._engine).finish(node.name)
             self._inside.thaw_all(node.name)
             self._partitions.rejoin_all(node.name)
 

@@ -10,9 +10,11 @@ from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.experiments.faults.engine import CHAOS_ENGINES, ChaosEngine
 from pytest_k8sha.experiments.faults.engines.cluster import ClusterEngine
 from pytest_k8sha.experiments.faults.engines.control_plane import MembersEngine
+from pytest_k8sha.experiments.faults.engines.flood import FloodEngine
 from pytest_k8sha.experiments.faults.engines.nodes import NodesEngine
 from pytest_k8sha.experiments.faults.engines.partition import PartitionEngine
 from pytest_k8sha.experiments.faults.engines.pods import PodsEngine
+from pytest_k8sha.experiments.faults.engines.power_loss import PowerLossEngine
 from pytest_k8sha.experiments.faults.engines.stopped_pods import StoppedPodsEngine
 
 if TYPE_CHECKING:
@@ -28,6 +30,13 @@ ENGINES: Engines = {
     "cluster": ClusterEngine,
 }
 """The built-in engine for each target block."""
+
+_ENGINES_OF_ACTIONS: Mapping[tuple[str, str], Callable[[ConnectedCluster], ChaosEngine]] = {
+    ("nodes", "flood"): FloodEngine,
+    ("pods", "stop"): StoppedPodsEngine,
+    ("pods", "power-loss"): PowerLossEngine,
+}
+"""The actions that have another engine than their block."""
 
 
 def engine_for(
@@ -48,12 +57,8 @@ def engine_for(
     # A partition selects its targets with the block `pods`, but has an engine of its own.
     if spec.other_side is not None:
         return PartitionEngine(cluster)
-    if spec.pods is not None and spec.action == "stop":
-        return StoppedPodsEngine(cluster)
-    if spec.action == "flood":
-        from pytest_k8sha.experiments.faults.engines.flood import FloodEngine
-
-        return FloodEngine(cluster)
+    if (spec.block, spec.action) in _ENGINES_OF_ACTIONS:
+        return _ENGINES_OF_ACTIONS[spec.block, spec.action](cluster)
     if spec.calls is not None:
         from pytest_k8sha.experiments.calls.engine import CallsEngine
 
