@@ -200,8 +200,9 @@ class Monitor(TrafficDriver):
 
 def _was_up(outage: Outage, time: float) -> bool:
     """Whether a source had never failed by that time, or had recovered."""
-    # What happened then may have broken a request that was in flight.
-    earlier = [s for s in outage.samples if (s.sent if s.ok else s.done or s.scheduled) <= time]
+    # What happened then may have broken a request that was in flight, but not one that had hung for long.
+    earlier = [s for s in outage.samples if (s.sent or s.scheduled) <= time]
+    earlier = [s for s in earlier if not (s.failed and time - 1 < s.sent and time < s.done)]
     return not any(sample.failed for sample in earlier) or bool(
         steady(earlier, stable=outage.stable)
     )

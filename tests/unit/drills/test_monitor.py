@@ -100,6 +100,25 @@ def test_a_switch_restarts_no_clock_while_another_source_is_down() -> None:
     assert (40 in result.value, result.verdict) == (True, Verdict.FAILED)
 
 
+@pytest.mark.parametrize(
+    ("hangs_from", "seconds"), [(17, 20), (24.8, 5)], ids=["since before it", "because of it"]
+)
+def test_requests_that_hang_at_a_switch(hangs_from: float, seconds: float) -> None:
+    """They count toward the fault before the switch, unless the switch itself has broken them."""
+    samples = source(lambda t: hangs_from <= t < 30).samples()
+    hanging = [s._replace(done=s.sent + 10) if s.failed else s for s in samples]
+    measured = Monitor(5)
+    measured.add(Source("probe", hanging.copy, rate=5, timeout=10))
+    for at in (10, 25):
+        measured.mark(Fault("fault", at, at))
+
+    result = measured.measure(RTO)
+
+    assert result.value
+    assert result.value.hi >= seconds
+    assert result.value.lo <= seconds
+
+
 def test_successes_for_less_than_the_stable_period_give_no_recovery_time() -> None:
     result = monitor(lambda t: 90 <= t < 97, 90).measure(RTO)
 
