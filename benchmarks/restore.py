@@ -19,9 +19,11 @@ from pytest_k8sha.clusters.run import RunFolder
 from pytest_k8sha.clusters.spec import ClusterSpec
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.settings import Settings
-from pytest_k8sha.experiments.backups.manifests import backup, completeness
-from pytest_k8sha.experiments.backups.manifests.restore import restore
+from pytest_k8sha.experiments.backups.manifests import backup
+from pytest_k8sha.experiments.backups.manifests.restore import ManifestRestore
 from pytest_k8sha.experiments.backups.plan import EtcdPlan
+from pytest_k8sha.experiments.backups.restore.destination import Destination
+from pytest_k8sha.experiments.backups.restore.driver import Restore
 from pytest_k8sha.systems.etcd import content
 from pytest_k8sha.systems.etcd import restore as drill
 from pytest_k8sha.systems.etcd.gateway import Gateway
@@ -108,10 +110,12 @@ class Bench:
         ratio(f"backup of {len(written.objects)} objects", timer.spent, 10)
         target = self.cluster("target")
         timer = clock.Deadline(0)
-        done = restore(written, target)
-        found = completeness.compare(written.objects, *backup.inventory(target))
-        ratio(f"restored ({done.applied}) and compared", timer.spent, 60)
-        assert found.complete, found.counts
+        method = ManifestRestore(written, target)
+        restore = Restore(method, Destination(target))
+        restore.prepare()
+        restore.create()
+        ratio(f"restored ({method.applied.count}) and compared", timer.spent, 60)
+        assert restore.comparison.complete, restore.comparison.counts
 
     def etcd(self) -> None:
         space = self.source.create_namespace("drill")

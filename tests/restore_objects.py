@@ -6,6 +6,9 @@ from pathlib import Path
 
 from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.experiments.backups.manifests.backup import Backup
+from pytest_k8sha.experiments.backups.manifests.restore import ManifestRestore
+from pytest_k8sha.experiments.backups.restore.destination import Destination
+from pytest_k8sha.experiments.backups.restore.driver import Restore
 
 ZONE = "topology.kubernetes.io/zone"
 NAMESPACE = "depot"
@@ -65,6 +68,12 @@ def by_key(*objects):
 
 def backup_of(*objects):
     return Backup(Path("backup"), by_key(*objects))
+
+
+def restore_manifests(backup, cluster, exemptions=None):
+    """Returns the method and the restore, once that has run."""
+    method = ManifestRestore(backup, cluster)
+    return method, Restore(method, Destination(cluster), exemptions).run()
 
 
 def results(findings):

@@ -14,9 +14,10 @@ from pytest_k8sha.core.assertions import blocks
 from pytest_k8sha.core.errors import ImpactRefused, Inconclusive, K8shaError, UsageError
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted
 from pytest_k8sha.core.verdicts.judge import add_table_rows
+from pytest_k8sha.experiments.backups.manifests.backup import list_objects
 from pytest_k8sha.experiments.backups.namespaces.backup import back_up
-from pytest_k8sha.experiments.backups.namespaces.content import list_objects
 from pytest_k8sha.experiments.backups.namespaces.restore import restore
+from pytest_k8sha.experiments.backups.restore.destination import Destination
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.running_test import RunningTest
@@ -165,13 +166,12 @@ class ClusterBackups:
 
         deadline = clock.Deadline(timeout)
         cleanup = self._cleanup(f"the restore of namespace {namespace}")
+        destination = Destination(cluster, {backup.namespace: namespace}, cleanup, simulate=False)
         try:
             restore(
                 saved,
-                cluster,
-                namespace,
-                cleanup,
-                deadline,
+                destination,
+                timeout,
                 isolated=isolated,
                 allow_kinds=allow_kinds,
                 report=self._warn,

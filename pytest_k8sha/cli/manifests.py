@@ -90,9 +90,11 @@ def restore_manifests(
     from pytest_k8sha.core.model import Impact, Verdict
     from pytest_k8sha.core.safety.redact import Redactor
     from pytest_k8sha.experiments.backups.manifests import backup as backups
-    from pytest_k8sha.experiments.backups.manifests import completeness, verification
-    from pytest_k8sha.experiments.backups.manifests.restore import Exemptions
-    from pytest_k8sha.experiments.backups.manifests.restore import restore as apply
+    from pytest_k8sha.experiments.backups.manifests import completeness
+    from pytest_k8sha.experiments.backups.manifests.restore import ManifestRestore
+    from pytest_k8sha.experiments.backups.restore.destination import Destination
+    from pytest_k8sha.experiments.backups.restore.driver import Restore
+    from pytest_k8sha.experiments.backups.restore.safeguards import Exemptions
 
     backup = backups.read(path)
     with (
@@ -101,27 +103,22 @@ def restore_manifests(
     ):
         for name in _add_namespaces(backup, cluster):
             progress(f"creating namespace {name}, which is neither in the backup nor in {into}")
+        method = ManifestRestore(backup, cluster, overwrite=overwrite)
         exemptions = Exemptions(allow_kinds, isolated=not no_isolation)
-        result = apply(backup, cluster, overwrite=overwrite, exemptions=exemptions)
-        progress("waiting until the claims are bound and the pods are ready")
-        compared, outcome = verification.verify(backup, cluster, result)
+        result = Restore(method, Destination(cluster), exemptions).run()
 
-    counts = {str(class_): compared.counts[class_] for class_ in completeness.Class}
-    failures = {
-        str(key): f"{class_}: {reason}"
-        for key, (class_, reason) in sorted(compared.classes.items())
-        if class_ in completeness.FAILING
-    }
-    failures |= {str(key): f"refused: {reason}" for key, reason in result.refused.items()}
-    notes = {str(key): f"changed: {note}" for key, note in result.adapted.notes.items()}
-    _add_findings(outcome, failures, notes)
+    counts = {str(class_): result.comparison.counts[class_] for class_ in completeness.Class}
+    failures: dict[str, str] = {}
+    notes = {str(key): f"changed: {note}" for key, note in method.adapted.notes.items()}
+    _add_findings(result.findings(), failures, notes)
+    outcome = [*result.left_out, *result.outcome]
     verdicts = {str(each): sum(f.verdict is each for f in outcome) for each in Verdict}
 
     # The reasons are redacted, because the output may end up in a CI log.
     failures = {name: Redactor().text(reason) for name, reason in failures.items()}
     notes = {name: Redactor().text(note) for name, note in notes.items()}
     if as_json:
-        summary = {"applied": result.applied, "counts": counts, "outcome": verdicts}
+        summary = {"applied": method.applied.count, "counts": counts, "outcome": verdicts}
         console.dump({**summary, "failures": failures, "notes": notes})
     else:
         console.table(["class", "objects"], counts.items())

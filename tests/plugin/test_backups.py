@@ -26,6 +26,16 @@ def test_restored(cluster):
     assert cluster.get("secret/shop", copy)["data"] == cluster.get("secret/shop")["data"]
 """
 
+CHANGED_BY_ADMISSION = """
+def test_restored(cluster):
+    copy = cluster.create_namespace()
+    limits = [{"type": "Container", "default": {"memory": "64Mi"}}]
+    cluster.apply(core("LimitRange", spec={"limits": limits}), copy)
+    cluster.apply([SECRET, POD])
+    cluster.restore(cluster.backup(), copy)
+    assert cluster.get("secret/shop", copy)["data"]
+"""
+
 FORGOTTEN_STEPS = """
 def test_never_restored(cluster):
     cluster.apply(SECRET)
@@ -105,6 +115,16 @@ def test_the_record_has_the_method_and_unsaved_volumes_but_no_secret(real: Inner
     assert "emptyDir" in record
     assert "correct-horse" not in record
     assert "Y29ycmVjdC1ob3Jz" not in record
+
+
+def test_an_object_that_comes_back_changed_is_named(real: Inner) -> None:
+    real.write(APPLICATION + CHANGED_BY_ADMISSION)
+
+    run = real.run()
+
+    run.assert_outcomes(passed=1)
+    run.stdout.fnmatch_lines(["*Pod */shop*differs*resources*"])
+    run.stdout.no_fnmatch_line("*Secret */shop*differs*")
 
 
 def test_no_forgotten_step_passes(real: Inner) -> None:

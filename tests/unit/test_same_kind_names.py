@@ -12,7 +12,7 @@ from pytest_k8sha.cli.project import first_test, repository
 from pytest_k8sha.clusters.kube import normalize
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.kubernetes.object_keys import Key
-from pytest_k8sha.experiments.backups.manifests.restore import in_order
+from pytest_k8sha.experiments.backups.manifests.apply import in_order
 from pytest_k8sha.experiments.traffic.service_route import ServiceRoute
 from pytest_k8sha.models.tenants import template
 from pytest_k8sha.systems.velero import expected, volumes

@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.checks.restore.controls import BACKUP, RESTORE
 from pytest_k8sha.clusters.kube import normalize
-from pytest_k8sha.core import clock
 from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.catalogue.tags import FaultTrial
 from pytest_k8sha.core.errors import (
@@ -26,8 +25,11 @@ from pytest_k8sha.core.kubernetes.timestamps import seconds_of
 from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.reason_code import MissingPrerequisite, ReasonCode
 from pytest_k8sha.core.safety.free_text import redact_text
+from pytest_k8sha.experiments.backups.manifests import apply, completeness
 from pytest_k8sha.experiments.backups.manifests import backup as backups
-from pytest_k8sha.experiments.backups.manifests import completeness, restore, verification
+from pytest_k8sha.experiments.backups.manifests.restore import REMEDY, ManifestRestore
+from pytest_k8sha.experiments.backups.restore.destination import Destination
+from pytest_k8sha.experiments.backups.restore.driver import Restore
 from pytest_k8sha.experiments.probes.cluster_health import control_plane
 from pytest_k8sha.experiments.probes.interval import Interval
 from pytest_k8sha.experiments.probes.thresholds import check_age, in_time
@@ -37,7 +39,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.object_keys import Key
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.backups.manifests.backup import Backup
-    from pytest_k8sha.experiments.backups.plan import ManifestsPlan, Objectives, Plan
+    from pytest_k8sha.experiments.backups.plan import ManifestsPlan, Plan
 
 ANEW = "create a new backup with `k8sha backup manifests`, and copy all of it"
 
@@ -203,12 +205,12 @@ def check_accepted(cluster: Cluster, manifest_backup: BackupInspection, judge: J
 def _dry_run_error(cluster: Cluster, key: Key, obj: dict[str, Any]) -> K8shaError | None:
     """Returns the error of a dry run of the object as ``key``, or None if the API server accepts it."""
     query = {
-        "fieldManager": restore.FIELD_MANAGER,
+        "fieldManager": apply.FIELD_MANAGER,
         "force": "true",
         "fieldValidation": "Strict",
         "dryRun": "All",
     }
-    body = restore.clean(obj)
+    body = apply.clean(obj)
     body["metadata"]["name"] = key.name
     try:
         path = cluster.client.discovery.find(obj["apiVersion"], key.kind).path(
@@ -241,7 +243,7 @@ def _causes(error: K8shaError | None) -> set[tuple[str, str]]:
 
 def _is_refusal(error: ApiError) -> bool:
     """Whether the server rejected the object as invalid."""
-    return error.status in {400, 422} or restore.UNKNOWN_FIELD in error.message
+    return error.status in {400, 422} or apply.UNKNOWN_FIELD in error.message
 
 
 @check(
@@ -344,7 +346,6 @@ def check_complete(manifest_backup: BackupInspection, judge: Judge) -> None:
     completeness.report(
         judge,
         comparison,
-        extra_allowed=True,
         remedy=remedy,
         remedy_of_different="create a new backup",
     )
@@ -405,6 +406,8 @@ def check_restores(
     - A workload is not evaluated if it had no ready pod, or needs an excluded object or a
       controller that does not run. On a local cluster, neither is one without its image pull
       secret. It fails if a restored ValidatingAdmissionPolicy denies a dry run of its next pod.
+    - Unless the restore is of a whole local cluster, each restored custom resource that was Ready or
+      Available must be so again. The workloads of its operator are judged like the others.
     - A Service is not evaluated if it selects no restored workload, for example because an operator
       creates its pods. It fails if each `targetPort` is a name that its pods lack, and is not
       evaluated if only some are.
@@ -418,23 +421,11 @@ def check_restores(
     CronJobs create theirs. Admission policies see only the pods that are created after them. An
     object that needs a conversion webhook or an aggregated API does not pass there.
     """
-    restores(judge, manifest_backup, scratch, restore_plan.objectives)
+    method = ManifestRestore(manifest_backup.good, scratch)
+    restore = Restore(method, Destination(scratch)).run()
+    in_time(judge, Interval.exactly(restore.duration), restore_plan.objectives)
+    restore.report(judge, REMEDY)
 
-
-def restores(
-    judge: Judge, inspection: BackupInspection, scratch: Cluster, objectives: Objectives
-) -> None:
-    """Checks that a restore into an empty cluster finishes in time, recreates every object, and that they work."""
-    timer = clock.Deadline(0)
-    done = restore.restore(inspection.good, scratch)
-    in_time(judge, Interval.exactly(timer.spent), objectives)
-    comparison, outcome = verification.verify(inspection.good, scratch, done)
-    remedy = "include the object's dependencies in the backup"
-    for key, refusal in done.refused.items():
-        judge.failed(key, seen=f"refused: {refusal}", remedy=remedy, code="restore-rejected")
-
-    completeness.report(judge, comparison, extra_allowed=True, remedy=remedy)
-    judge.add(outcome)
-    changes = [{"object": str(key), "change": note} for key, note in done.adapted.notes.items()]
+    changes = [{"object": str(key), "change": note} for key, note in method.adapted.notes.items()]
     if changes:
         judge.table("changed for the restore", changes)

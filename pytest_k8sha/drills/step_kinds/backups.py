@@ -16,9 +16,12 @@ from pytest_k8sha.drills.context import Context, StepOutcome
 from pytest_k8sha.drills.monitor import UNKNOWN
 from pytest_k8sha.drills.step_kinds import etcd_snapshots
 from pytest_k8sha.experiments.backups.manifests import backup as manifests
-from pytest_k8sha.experiments.backups.manifests import completeness, selection, verification
-from pytest_k8sha.experiments.backups.manifests.restore import Exemptions, is_restorable
-from pytest_k8sha.experiments.backups.manifests.restore import restore as restore_manifests
+from pytest_k8sha.experiments.backups.manifests import completeness, selection
+from pytest_k8sha.experiments.backups.manifests.apply import is_restorable
+from pytest_k8sha.experiments.backups.manifests.restore import ManifestRestore
+from pytest_k8sha.experiments.backups.restore import driver
+from pytest_k8sha.experiments.backups.restore.destination import Destination
+from pytest_k8sha.experiments.backups.restore.safeguards import Exemptions
 from pytest_k8sha.experiments.probes.interval import Interval
 from pytest_k8sha.experiments.probes.outage import Fault
 
@@ -100,15 +103,7 @@ class Backups:
             context.fault = context.fault or fault
 
         if not backup.is_etcd:
-            # Between local clusters, the drill defines the nodes. Added ones would hide a standby that is too small.
-            simulate = not backup.from_local_cluster
-            opt_out = "set `isolated: false` under `restore` in the drill"
-            exemptions = Exemptions(
-                source.allow_kinds, source.isolated, opt_out, backup.own_namespaces
-            )
-            outcome = _restore_manifests(
-                cluster, backup.content, step.namespace, exemptions, simulate=simulate
-            )
+            outcome = _restore_manifests(cluster, backup, source, step.namespace)
         else:
             for experiment in context.experiments:
                 if experiment.cluster is cluster and experiment.spec.spec.members:
@@ -162,16 +157,11 @@ class Backups:
 
 
 def _restore_manifests(
-    cluster: Cluster,
-    backup: manifests.Backup,
-    namespace: str,
-    exemptions: Exemptions,
-    *,
-    simulate: bool,
+    cluster: Cluster, backup: _Backup, source: Restore, namespace: str
 ) -> StepOutcome:
     """Restores the objects of one namespace, or of all, compares them with the backup, and waits until they work."""
     existing, _ = manifests.inventory(cluster)
-    objects = {key: obj for key, obj in backup.objects.items() if is_restorable(obj)}
+    objects = {key: obj for key, obj in backup.content.objects.items() if is_restorable(obj)}
     if namespace:
         objects = selection.of_namespace(objects, namespace, existing)
 
@@ -185,23 +175,17 @@ def _restore_manifests(
             if key not in existing:
                 objects[key] = cluster.guard.stamp(obj)
 
-    selected = replace(backup, objects=objects)
-    restored = restore_manifests(selected, cluster, exemptions=exemptions)
-    comparison, findings = verification.verify(selected, cluster, restored, simulate=simulate)
+    selected = replace(backup.content, objects=objects)
+    method = ManifestRestore(selected, cluster, own_namespaces=backup.own_namespaces)
+    # Between local clusters, the drill defines the nodes. Added ones would hide a standby that is too small.
+    destination = Destination(cluster, simulate=not backup.from_local_cluster)
+    opt_out = "set `isolated: false` under `restore` in the drill"
+    exemptions = Exemptions(source.allow_kinds, source.isolated, opt_out)
+    restore = driver.Restore(method, destination, exemptions).run()
 
-    counts = comparison.counts
-    classes = completeness.Class
-    summary = f"{counts[classes.EQUAL]} of {len(objects)} objects are restored and equal"
-    details: dict[str, Any] = {
-        str(name): counts[name] for name in (classes.EQUAL, *completeness.FAILING)
-    }
-    details |= {str(key): note for key, note in restored.adapted.notes.items()}
-
-    # The summary names only the first object that is not equal.
-    for name in completeness.FAILING:
-        for key, reason in comparison.of(name).items():
-            verdict = Verdict.INCONCLUSIVE if name is classes.UNKNOWN else Verdict.FAILED
-            cause = restored.refused.get(key, reason)
-            return StepOutcome(f"{summary}; {key} is {name}: {cause}", verdict, details)
-
-    return StepOutcome(summary, details=details).with_findings(findings)
+    counts = restore.comparison.counts
+    equal = completeness.Class.EQUAL
+    summary = f"{counts[equal]} of {len(objects)} objects are restored and equal"
+    details: dict[str, Any] = {str(name): counts[name] for name in (equal, *completeness.FAILING)}
+    details |= {str(key): note for key, note in method.adapted.notes.items()}
+    return StepOutcome(summary, details=details).with_findings(restore.findings())

@@ -1,4 +1,4 @@
 """Creates, reads, restores and compares backups.
 
-Start with `plan`, the file that says what to restore.
+Start with `restore`, which every restore goes through, or with `plan`, the file that says what the checks restore.
 """

@@ -131,7 +131,7 @@ def complete(judge: Judge, cluster: ConnectedCluster, stored: Stored, plan: Vele
     }
     comparison = completeness.compare(expected_objects, stored_objects)
     remedy = "include the object in the backup, or exclude it in the plan"
-    completeness.report(judge, comparison, extra_allowed=True, remedy=remedy)
+    completeness.report(judge, comparison, remedy=remedy)
 
 
 @check(

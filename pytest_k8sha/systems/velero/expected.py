@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-import copy
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.kube import normalize
-from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.objects import group_of
 from pytest_k8sha.extension import annotations_of
 
@@ -28,24 +26,14 @@ OWN = frozenset({"Backup", "Restore", "BackupRepository", "ResticRepository"})
 """Velero's own kinds, which it never restores (``nonRestorableResources`` in its ``restore_controller.go``)."""
 
 
-def expected_objects(
-    stored: Stored, mapping: Mapping[str, str], modifiers: Modifiers | None = None
-) -> dict[Key, Object]:
-    """Returns the objects expected after a restore with this ``namespaceMapping`` and these resource modifiers, which
-    Velero applies in the original namespace. Omits objects that are never restored."""
-    expected = {}
-    for key, obj in stored.objects.items():
-        if unrestored_reason(obj):
-            continue
+def modified(obj: Object, resource: str, modifiers: Modifiers | None) -> Object:
+    """Returns an object of the archive after the resource modifiers. Velero applies them in the original namespace,
+    and without the status."""
+    if not modifiers:
+        return obj
 
-        # The status is removed before the modifiers are applied.
-        restored = comparable({name: value for name, value in obj.items() if name != "status"})
-        if modifiers:
-            restored = modifiers.applied(restored, stored.resources[key])
-
-        restored = map_namespaces(restored, mapping)
-        expected[Key.of(restored)] = restored
-    return expected
+    without_status = {name: value for name, value in obj.items() if name != "status"}
+    return {**modifiers.applied(without_status, resource), "status": obj.get("status") or {}}
 
 
 def control_namespaces(judge: Judge, stored: Stored, plan: VeleroPlan) -> bool:
@@ -112,17 +100,3 @@ def without_velero_containers(obj: Mapping[str, Any]) -> Object:
         ]
         stripped["spec"] = {**obj["spec"], "initContainers": kept}
     return stripped
-
-
-def map_namespaces(obj: Mapping[str, Any], mapping: Mapping[str, str]) -> Object:
-    """Returns the object as a restore with this ``namespaceMapping`` creates it. The subjects of a binding are mapped
-    as well."""
-    mapped = copy.deepcopy(dict(obj))
-    meta = mapped["metadata"]
-    if meta.get("namespace") in mapping:
-        meta["namespace"] = mapping[meta["namespace"]]
-    if mapped["kind"] in {"RoleBinding", "ClusterRoleBinding"}:
-        for subject in mapped.get("subjects") or []:
-            if subject.get("namespace") in mapping:
-                subject["namespace"] = mapping[subject["namespace"]]
-    return mapped

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, override
 
 from pytest_k8sha.clusters.cleanup import undo
 from pytest_k8sha.clusters.run import LIFETIME
@@ -14,27 +14,26 @@ from pytest_k8sha.clusters.verbs.wait import Wait
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import ApiError, WaitFailed
 from pytest_k8sha.core.kubernetes.object_keys import Key
-from pytest_k8sha.experiments.backups.manifests.restore import clean
-from pytest_k8sha.experiments.backups.namespaces.method import (
-    BackupFailed,
-    RestoreFailed,
-    Safeguards,
-    SavedNamespace,
-)
+from pytest_k8sha.experiments.backups.manifests.apply import clean
+from pytest_k8sha.experiments.backups.namespaces.method import BackupFailed, SavedNamespace
 from pytest_k8sha.experiments.backups.namespaces.restore import require_bindable_claims
-from pytest_k8sha.extension import Impact, WaitTimeout, annotations_of, name_of, nonce, value_at
+from pytest_k8sha.experiments.backups.restore.method import RestoreFailed
+from pytest_k8sha.extension import Impact, WaitTimeout, annotations_of, name_of, value_at
 from pytest_k8sha.models.backups.objects import ClusterObjects
-from pytest_k8sha.systems.velero import operations, readiness, restore_request, restore_scope
+from pytest_k8sha.systems.velero import operations, readiness, restore_scope
 from pytest_k8sha.systems.velero.archive import API
 from pytest_k8sha.systems.velero.installation import GROUP
 from pytest_k8sha.systems.velero.operations import Operation
+from pytest_k8sha.systems.velero.restore_scope import VeleroMethod
 
 if TYPE_CHECKING:
     from contextlib import ExitStack
 
     from pytest_k8sha.core.clock import Deadline
     from pytest_k8sha.experiments.backups.namespaces.content import NamespaceContent
-    from pytest_k8sha.extension import ConnectedCluster, Object
+    from pytest_k8sha.experiments.backups.restore.destination import Destination
+    from pytest_k8sha.experiments.backups.restore.safeguards import Safeguards
+    from pytest_k8sha.extension import ConnectedCluster, Finding, Object
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 
@@ -44,7 +43,7 @@ _DEFINITIONS = "customresourcedefinitions.apiextensions.k8s.io"
 """Velero would add those of the namespace's custom resources to the other cluster, and nothing would delete them."""
 
 
-class VeleroBackup(SavedNamespace):
+class VeleroBackup(SavedNamespace, VeleroMethod):
     """The phase Completed is not enough: each bound claim must have been copied, in both directions."""
 
     method = "velero"
@@ -56,7 +55,7 @@ class VeleroBackup(SavedNamespace):
         self._location: Object = {}
         self._backup: Object = {}
         self._volume_copies: list[Object] = []
-        self._resources: dict[Key, str] = {}
+        self.resources = {}
         self._revisions: dict[Key, Object] = {}
         self._is_kept = False
 
@@ -72,7 +71,7 @@ class VeleroBackup(SavedNamespace):
         velero = readiness.working_velero(objects, self._location, copies_files=has_claims)
 
         for key in content.objects:
-            self._resources[key] = objects.kinds[key.group, key.kind].qualified
+            self.resources[key] = objects.kinds[key.group, key.kind].qualified
         # Unlike the built-in copy, Velero restores these with their pods.
         revisions = cluster.resource("apps/v1", "ControllerRevision").list(content.namespace)
         self._revisions = {Key.of(obj): obj for obj in revisions}
@@ -94,8 +93,8 @@ class VeleroBackup(SavedNamespace):
                 **lifetime,
             }
         )
-        self._backup = backup.await_end(deadline, inspect=lambda: None)
-        failure = backup.failure(self._backup, velero.server or {})
+        self._backup = backup.await_end(deadline)
+        failure = backup.failure(self._backup.get("status") or {}, velero.server)
         if failure:
             raise BackupFailed(failure)
 
@@ -148,65 +147,30 @@ class VeleroBackup(SavedNamespace):
         cleanup.callback(delete)
         return entry
 
-    def with_same_fate(self, left_out: dict[Key, str]) -> dict[Key, str]:
-        excluded = restore_scope.excluded_resources(left_out, self._resources)
-        others = {key: excluded[name] for key, name in self._resources.items() if name in excluded}
-        return others | left_out
-
-    def restore(
-        self,
-        cluster: ConnectedCluster,
-        namespace: str,
-        cleanup: ExitStack,
-        deadline: Deadline,
-        safeguards: Safeguards | None,
-    ) -> None:
-        content = self.content
+    @override
+    def create(
+        self, destination: Destination, safeguards: Safeguards, deadline: Deadline
+    ) -> list[Finding]:
+        cluster, cleanup = destination.cluster, destination.cleanup
         objects = _current_objects(cluster)
         location = readiness.target_location(objects, self._location)
         velero = readiness.working_velero(objects, location, copies_files=bool(self._volume_copies))
-        if cluster.capabilities.uid != content.cluster_uid:
+        if cluster.capabilities.uid != self.origin:
             self._sync(cluster, location, cleanup)
 
-        spec: Object = {
-            "backupName": self.name,
-            "includedNamespaces": [content.namespace],
-            "restorePVs": False,
-        }
-        if namespace != content.namespace:
-            spec["namespaceMapping"] = {content.namespace: namespace}
-
-        restore = Operation(cluster, velero.namespace, "Restore", nonce("k8sha-restore"))
-        if safeguards:
-            spec |= self._restrict(restore, safeguards, cleanup)
-
-        cleanup.enter_context(
-            operations.journalled_restore(cluster, velero.namespace, restore.name)
+        spec = self.spec(destination, safeguards)
+        rules = restore_scope.rules(cluster, safeguards, {**self.objects, **self._revisions})
+        restore = operations.start_restore(
+            cluster, velero.namespace, self.name, spec, rules, cleanup
         )
-        restore.start(spec)
-        ended = restore.await_end(deadline, partial(self._require_progress, restore, namespace, {}))
-        failure = restore.failure(ended, velero.server or {})
+        inspect = partial(self._require_progress, restore, destination, {})
+        ended = restore.await_end(deadline, inspect)
+        failure = restore.failure(ended.get("status") or {}, velero.server)
         if failure:
             raise RestoreFailed(failure)
 
         self._require_volumes(restore)
-
-    def _restrict(self, restore: Operation, safeguards: Safeguards, cleanup: ExitStack) -> Object:
-        """Returns the fields of a Restore that apply the safeguards."""
-        excluded = restore_scope.excluded_resources(safeguards.left_out, self._resources)
-        fields = restore_scope.filters(
-            [*self._resources.values(), restore_scope.REVISIONS], excluded
-        )
-
-        rules = restore_scope.idle_rules(restore.cluster, self.content.objects, safeguards.left_out)
-        if safeguards.isolation and safeguards.isolation.runs_pods:
-            delay = safeguards.isolation.delay_container
-            rules += restore_scope.delay_rules(self._revisions, delay)
-
-        modifiers = restore_request.resource_modifiers(
-            restore.cluster, restore.namespace, restore.name, rules
-        )
-        return fields | cleanup.enter_context(modifiers)
+        return []
 
     def _sync(self, cluster: ConnectedCluster, location: Object, cleanup: ExitStack) -> None:
         """Creates the objects that describe the backup in another cluster. Velero does the same, but only once a
@@ -235,11 +199,14 @@ class VeleroBackup(SavedNamespace):
             with ApiError.suppress(409):
                 cluster.resource(API, "PodVolumeBackup").create(volume_copy)
 
-    def _require_progress(self, restore: Operation, namespace: str, waits: dict[str, Wait]) -> None:
+    def _require_progress(
+        self, restore: Operation, destination: Destination, waits: dict[str, Wait]
+    ) -> None:
         """Raises `RestoreFailed` if a pod that waits for its files cannot start. ``waits`` remembers, by pod, for how
         long each obstacle has lasted."""
         cluster = restore.cluster
-        require_bindable_claims(cluster, namespace, self.content)
+        namespace = destination.namespaces[self.content.namespace]
+        require_bindable_claims(destination, self.content)
 
         for pod, _ in map(_pod_and_volume, restore.volume_copies()):
             target = ObjectName(cluster.client, "Pod", pod, namespace)

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
+import json
 import re
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import ExitStack, suppress
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.cleanup import undo
 from pytest_k8sha.core.errors import NodesSimulated, RequestError
-from pytest_k8sha.core.wait import wait_at_most
+from pytest_k8sha.core.wait import report_wait
 from pytest_k8sha.extension import (
     EnvironmentFailure,
     K8shaError,
@@ -49,6 +50,7 @@ class Operation:
         self.name = name
         self._resource = cluster.resource(API, kind)
         self._copies = cluster.resource(API, f"PodVolume{kind}")
+        self._created: Object = {}
 
     def __str__(self) -> str:
         return f"Velero's {self.kind} {self.name} on cluster {self.cluster.name}"
@@ -57,11 +59,12 @@ class Operation:
         return self._resource.find(self.name, self.namespace)
 
     def start(self, spec: Object) -> None:
-        self._resource.create({"metadata": {"name": self.name}, "spec": spec}, self.namespace)
+        manifest = {"metadata": {"name": self.name}, "spec": spec}
+        self._created = self._resource.create(manifest, self.namespace)
 
     def start_without_run_label(self, spec: Object) -> None:
         """Like `start`, but the run's cleanup does not find the object. The caller journals its deletion."""
-        self.cluster.client.request(
+        self._created = self.cluster.client.request(
             "PATCH",
             self.cluster.client.discovery.find(API, self.kind).path(self.namespace, self.name),
             query={"fieldManager": "pytest-k8sha"},
@@ -79,27 +82,35 @@ class Operation:
         selector = f"velero.io/{self.kind.lower()}-name={self.name}"
         return self._copies.list(self.namespace, labels=selector)
 
-    def _has_ended_within(self, timeout: float) -> bool:
-        return wait_at_most(
-            lambda: value_at(self.find(), "status.phase") in ENDED,
-            goal=f"{self} has ended",
-            timeout=timeout,
-            interval=0.2,
-            growth=1,
-        )
+    def await_end(
+        self, deadline: clock.Deadline, inspect: Callable[[], None] = lambda: None
+    ) -> Object:
+        """Returns the object as it first ends, or as it is at the deadline. Velero may repeat its last steps, and then
+        loses the count of hooks, so this watches every change.
 
-    def await_end(self, deadline: clock.Deadline, inspect: Callable[[], None]) -> Object:
-        """Returns the object once it has ended, or as it is at the deadline. Velero waits for hours for a pod that
-        cannot start, so ``inspect`` is called every few seconds, and may raise."""
-        while not self._has_ended_within(min(deadline.left, _INSPECTION_INTERVAL)):
+        Velero waits for hours for a pod that cannot start, so ``inspect`` is called every few seconds, and may raise.
+        """
+        latest = self._created
+        while not deadline.passed:
+            events = self._resource.watch(
+                self.namespace,
+                fields=f"metadata.name={self.name}",
+                timeout=min(deadline.left, _INSPECTION_INTERVAL),
+                version=latest["metadata"]["resourceVersion"],
+            )
+            for event in events:
+                # If the watch had to list again, the event holds a list of objects.
+                objects = event.object if event.type == "RELISTED" else [event.object]
+                latest = next(iter(objects), latest)
+                if value_at(latest, "status.phase") in ENDED:
+                    return latest
+
             inspect()
-            if deadline.passed:
-                break
-        return self._resource.get(self.name, self.namespace)
+            report_wait(f"{self} has ended", deadline)
+        return latest
 
-    def failure(self, obj: Object, server: Object) -> str:
-        """Describes why it did not succeed; empty if it did. ``server`` is Velero's Deployment."""
-        status = obj.get("status") or {}
+    def failure(self, status: Object, server: Object | None = None) -> str:
+        """Describes why it did not succeed; empty if it did. ``server`` is Velero's Deployment, for its log."""
         phase = status.get("phase", "New")
         failed_hooks = value_at(status, "hookStatus.hooksFailed")
         if phase == "Completed" and not failed_hooks and not status.get("errors"):
@@ -114,7 +125,7 @@ class Operation:
                 reasons.append(f"the copy of {volume} is {copy_phase}")
 
         messages = [status.get("failureReason"), *(status.get("validationErrors") or ())]
-        messages += self._logged_errors(server)
+        messages += self._logged_errors(server) if server else []
         reasons += [redact_text(message) for message in messages if message]
 
         state = f"is {phase}" if phase in ENDED else f"is still {phase} after the timeout"
@@ -164,22 +175,42 @@ class Operation:
         eventually(lambda: not self.find(), what=f"{self} is deleted", timeout=_DELETION_TIMEOUT)
 
 
-@contextmanager
-def journalled_restore(cluster: ConnectedCluster, namespace: str, name: str) -> Iterator[None]:
-    """Ends and deletes the Restore that the block creates, also after SIGKILL.
+def start_restore(
+    cluster: ConnectedCluster,
+    namespace: str,
+    backup: str,
+    spec: Object,
+    rules: Sequence[Object],
+    cleanup: ExitStack,
+) -> Operation:
+    """Starts a Restore with the resource modifier ``rules``. ``cleanup`` ends and deletes it, and so does
+    `k8sha recover` after SIGKILL.
 
     That must come before the deletion of its target namespace. Otherwise Velero may create the namespace again,
     without the NetworkPolicy, or wait for hours for the pods that were in it.
     """
-    way = {"of": RESTORE_UNDO_NAME, "namespace": namespace, "name": name}
-    entry = undo.begin(cluster, f"Restore {namespace}/{name}", undo_spec=way)
-    try:
-        yield
-    finally:
-        # The journal entry then stays open, so the run's cleanup tries again and reports the error.
+    restore = Operation(cluster, namespace, "Restore", nonce("k8sha-restore"))
+    config_maps = cluster.resource("v1", "ConfigMap")
+    way = {"of": RESTORE_UNDO_NAME, "namespace": namespace, "name": restore.name}
+    entry = undo.begin(cluster, f"Restore {namespace}/{restore.name}", undo_spec=way)
+
+    @cleanup.callback
+    def delete() -> None:
+        # After an error, the run's cleanup tries again, and reports what remains.
         with suppress(K8shaError):
             delete_restore(cluster, way)
             undo.end(cluster, entry)
+            if rules:
+                config_maps.delete(restore.name, namespace, missing_ok=True)
+
+    spec = {"backupName": backup, **spec}
+    if rules:
+        data = {"modifiers": json.dumps({"version": "v1", "resourceModifierRules": rules})}
+        config_maps.create({"metadata": {"name": restore.name}, "data": data}, namespace)
+        spec["resourceModifier"] = {"kind": "ConfigMap", "name": restore.name}
+
+    restore.start(spec)
+    return restore
 
 
 def delete_restore(cluster: ConnectedCluster, way: Mapping[str, Any]) -> None:

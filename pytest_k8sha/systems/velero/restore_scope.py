@@ -5,41 +5,89 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Collection, Mapping
-from typing import TYPE_CHECKING
+from types import MappingProxyType
+from typing import TYPE_CHECKING, override
 
 from pytest_k8sha.core.kubernetes.pod_templates import TEMPLATE_PATHS
 from pytest_k8sha.experiments.backups.isolation import startup_delay
+from pytest_k8sha.experiments.backups.restore.method import RestoreMethod
 from pytest_k8sha.experiments.connections.probing import probe_pods
 from pytest_k8sha.extension import owner_of, value_at
-from pytest_k8sha.systems.velero.expected import without_velero_containers
+from pytest_k8sha.systems.velero.expected import comparable, without_velero_containers
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.object_keys import Key
+    from pytest_k8sha.experiments.backups.manifests.completeness import Completeness
+    from pytest_k8sha.experiments.backups.restore.destination import Destination
+    from pytest_k8sha.experiments.backups.restore.safeguards import Safeguards
     from pytest_k8sha.extension import ConnectedCluster, Object
 
 VOLUMES, CLAIMS = "persistentvolumes", "persistentvolumeclaims"
 """Velero's resource names for volumes and claims."""
 REVISIONS = "controllerrevisions.apps"
 
-_DEPENDENCIES = ("namespaces", VOLUMES, "priorityclasses.scheduling.k8s.io")
-"""Velero takes these only for a restored object. It gives a claim a new volume only if it may look at the old one."""
+_DEPENDENCIES = ("namespaces", REVISIONS, VOLUMES, "priorityclasses.scheduling.k8s.io")
+"""What restored objects need. Velero gives a claim a new volume only if it may look at the old one."""
 
 
-def excluded_resources(left_out: Mapping[Key, str], resources: Mapping[Key, str]) -> dict[str, str]:
-    """Returns the resources of the objects that are ``left_out``, each with a reason. Velero filters only by kind."""
-    excluded: dict[str, str] = {}
-    for key, reason in sorted(left_out.items()):
-        excluded.setdefault(resources[key], f"Velero omits every {key.kind} with {key}: {reason}")
-    return excluded
+class VeleroMethod(RestoreMethod):
+    """What all restores by Velero have in common."""
+
+    resources: dict[Key, str]
+    """The resource of each object, such as ``deployments.apps``."""
+    excluded: Mapping[str, str] = MappingProxyType({})
+    """The resources that Velero must skip in any case, each with the reason."""
+
+    @override
+    def leave_out(self, unsafe: Mapping[Key, str]) -> Mapping[Key, str]:
+        """Velero filters only by kind."""
+        reasons = dict(self.excluded)
+        for key, reason in sorted(unsafe.items()):
+            omission = f"Velero omits every {key.kind} with {key}: {reason}"
+            reasons.setdefault(self.resources[key], omission)
+
+        others = {key: reasons[name] for key, name in self.resources.items() if name in reasons}
+        return {**others, **unsafe}
+
+    @override
+    def compare(
+        self, saved: Mapping[Key, Object], live: Mapping[Key, Object], unlisted: Mapping[str, str]
+    ) -> Completeness:
+        before = {key: comparable(obj) for key, obj in saved.items()}
+        after = {key: comparable(live[key]) for key in saved.keys() & live.keys()}
+        return super().compare(before, after, unlisted)
+
+    def spec(self, destination: Destination, safeguards: Safeguards) -> Object:
+        """Returns the fields of a Restore that say what it takes, and where to."""
+        excluded = {*self.excluded, *(self.resources[key] for key in safeguards.left_out)}
+        # Without snapshots, because nothing would delete the volumes that are created from them.
+        fields: Object = {"restorePVs": False, "excludedResources": sorted(excluded)}
+
+        namespaces = destination.namespaces
+        if namespaces:
+            renamed = {old: new for old, new in namespaces.items() if old != new}
+            fields |= {"includedNamespaces": list(namespaces), "namespaceMapping": renamed}
+        if safeguards.is_restricted:
+            # The backup may have more than the objects that were examined.
+            included = {*self.resources.values(), *_DEPENDENCIES}
+            fields["includedResources"] = sorted(included - excluded)
+        return fields
 
 
-def filters(resources: Collection[str], excluded: Collection[str]) -> Object:
-    """Returns the filters of a Restore. It lists what to take, because the backup may have more than ``resources``."""
-    included = {*resources, *_DEPENDENCIES}.difference(excluded)
-    return {"includedResources": sorted(included), "excludedResources": sorted(excluded)}
+def rules(
+    cluster: ConnectedCluster, safeguards: Safeguards, objects: Mapping[Key, Object]
+) -> list[Object]:
+    """Returns the resource modifier rules that apply the safeguards. ``objects`` includes the ControllerRevisions."""
+    if not safeguards.is_restricted:
+        return []
+
+    idle = _idle_rules(cluster, objects, safeguards.left_out)
+    if safeguards.isolation and safeguards.isolation.runs_pods:
+        return [*idle, *_delay_rules(objects, safeguards.isolation.delay_container)]
+    return idle
 
 
-def idle_rules(
+def _idle_rules(
     cluster: ConnectedCluster, objects: Mapping[Key, Object], left_out: Collection[Key]
 ) -> list[Object]:
     """Returns resource modifier rules that keep a pod from repeating the work of an owner that is not restored, such
@@ -83,7 +131,7 @@ def _only(key: Key, resource: str) -> Object:
     }
 
 
-def delay_rules(objects: Mapping[Key, Object], container: Object) -> list[Object]:
+def _delay_rules(objects: Mapping[Key, Object], container: Object) -> list[Object]:
     """Returns resource modifier rules that put an init ``container`` first in all pods and pod templates.
 
     The templates in ReplicaSets and ControllerRevisions get it too. Otherwise their controllers would see a new

@@ -30,7 +30,7 @@ from pytest_k8sha.core.settings import Settings
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.experiments.backups.manifests.backup import Backup
-from pytest_k8sha.experiments.backups.manifests.restore import restore
+from pytest_k8sha.experiments.backups.manifests.restore import ManifestRestore
 from pytest_k8sha.experiments.backups.plan import EtcdPlan, RestorePlan
 from pytest_k8sha.experiments.probes.cluster_health import canary
 from pytest_k8sha.systems.etcd import foreign_snapshot, restore_checks, snapshot, trial
@@ -339,7 +339,7 @@ class TestProtectedCluster:
         backup = Backup(tmp_path, {Key.of(namespace): namespace})
 
         with pytest.raises(UsageError, match="refusing to restore into it"):
-            restore(backup, protected_cluster)
+            ManifestRestore(backup, protected_cluster)
 
         assert cluster.resource("v1", "Namespace").find("refused") is None
 

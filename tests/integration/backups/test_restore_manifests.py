@@ -23,9 +23,10 @@ from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.safety.redact import Redactor
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.experiments.backups.manifests import backup, restore
+from pytest_k8sha.experiments.backups.manifests import backup
 from pytest_k8sha.experiments.backups.manifests.backup import Backup
 from tests.conftest import kept
+from tests.restore_objects import restore_manifests
 
 ROOT = Path(__file__).parents[3]
 VAULT_MANIFESTS = ROOT / "fixtures" / "restore" / "vault.yaml"
@@ -224,11 +225,12 @@ def test_a_restore_continues_after_a_crd_with_a_name_conflict(vault, conflicting
     config_map = vault_object("v1", "ConfigMap", "after")
     saved = Backup(tmp_path, by_key([conflicting_crd, config_map]))
 
-    result = restore.restore(saved, vault)
+    method, restore = restore_manifests(saved, vault)
 
-    assert result.applied == 1
-    assert [key.name for key in result.refused] == ["acts.vault.example.com"]
-    assert "already in use" in str(result.refused)
+    assert method.applied.count == 1
+    (refusal,) = [finding for finding in restore.findings() if finding.code == "restore-rejected"]
+    assert refusal.object.name == "acts.vault.example.com"
+    assert "already in use" in refusal.seen
 
 
 @pytest.fixture

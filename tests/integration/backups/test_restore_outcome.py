@@ -12,7 +12,6 @@ from pytest_k8sha.clusters.providers.local.provider import LocalProvider
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.model import Run
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.experiments.backups.manifests import restore, verification
 from tests import restore_objects as objects
 from tests.conftest import kept
 from tests.integration.backups.test_restore_manifests import command
@@ -109,8 +108,8 @@ def target(running, restored, tmp_path_factory):
 
 def outcome_of(target, manifests):
     backup = objects.backup_of(*manifests)
-    _, findings = verification.verify(backup, target, restore.restore(backup, target))
-    return objects.results(findings)
+    _, restore = objects.restore_manifests(backup, target)
+    return objects.results(restore.outcome)
 
 
 def test_a_bound_claim_gets_its_volume_back(restored, target):

@@ -33,7 +33,7 @@ from pytest_k8sha.experiments.backups import plan
 from pytest_k8sha.experiments.backups.buckets import opened
 from pytest_k8sha.models.backups.tools import THEN_BACK_UP
 from pytest_k8sha.systems.velero import SYSTEM as VELERO_SYSTEM
-from pytest_k8sha.systems.velero import archive, server, trial_restore
+from pytest_k8sha.systems.velero import archive, operations, server, trial_restore
 from pytest_k8sha.systems.velero.archive import API
 from pytest_k8sha.systems.velero.template import LEFT_OUT
 from tests import detection, restore_objects
@@ -330,13 +330,13 @@ def back_up_application_with_claim(velero, backup_name):
 def record_bucket_during_restore(patch, bucket):
     """Velero deletes its files together with the Restore, so list the bucket while that exists."""
     items = []
-    read_inventory = trial_restore.backups.inventory
+    delete_restore = operations.delete_restore
 
-    def list_bucket_first(cluster):
+    def list_bucket_first(*arguments):
         items.extend(bucket.items())
-        return read_inventory(cluster)
+        delete_restore(*arguments)
 
-    patch.setattr(trial_restore.backups, "inventory", list_bucket_first)
+    patch.setattr(operations, "delete_restore", list_bucket_first)
     return items
 
 

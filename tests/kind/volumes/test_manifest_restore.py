@@ -10,7 +10,7 @@ import pytest
 from pytest_k8sha.clusters.kube.streaming.execute import execute
 from pytest_k8sha.core.kubernetes.objects import name_of, value_at
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.experiments.backups.manifests import backup, restore, selection, verification
+from pytest_k8sha.experiments.backups.manifests import backup, selection
 from tests import restore_objects as objects
 from tests.integration.helpers.commands import Home
 from tests.integration.helpers.user_lab import make
@@ -71,11 +71,10 @@ def saved(kind_cluster, images, tmp_path):
 
 def test_the_application_runs_again_with_both_volumes(kind_cluster, saved):
     """The static volume has its data. The dynamic one is new and empty, which the restore says."""
-    restored = restore.restore(saved, kind_cluster)
-    comparison, findings = verification.verify(saved, kind_cluster, restored)
+    method, restore = objects.restore_manifests(saved, kind_cluster)
 
-    assert comparison.complete, comparison.classes
-    assert objects.results(findings) == {
+    assert restore.comparison.complete, restore.comparison.classes
+    assert objects.results(restore.outcome) == {
         "PersistentVolumeClaim static": "passed",
         "PersistentVolumeClaim dynamic": "passed",
         "StatefulSet db": "passed",
@@ -83,7 +82,7 @@ def test_the_application_runs_again_with_both_volumes(kind_cluster, saved):
         " isolation of the restored pods": "passed",
     }
     assert shell(kind_cluster, "cat /static/row; ls /dynamic") == ["kept"]
-    assert [key.name for key in restored.adapted.notes] == ["dynamic"]
+    assert [key.name for key in method.adapted.notes] == ["dynamic"]
 
 
 @pytest.fixture

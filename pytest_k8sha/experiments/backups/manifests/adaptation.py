@@ -1,6 +1,6 @@
 """Changes the objects of a backup that would not work in another cluster, or would do harm there.
 
-Unlike `restore.clean`, this changes fields that are compared, so each change has a note for the user. The changes that
+Unlike `apply.clean`, this changes fields that are compared, so each change has a note for the user. The changes that
 make objects work follow Velero's restore item actions (``pkg/restore/actions``).
 """
 
@@ -31,15 +31,11 @@ class AdaptedObjects:
     objects: dict[Key, Object] = field(default_factory=dict)
     notes: dict[Key, str] = field(default_factory=dict)
     skipped: dict[Key, str] = field(default_factory=dict)
-    left_out: dict[Key, str] = field(default_factory=dict)
-    """The skipped objects that a real recovery would bring back."""
 
     def leave_out(self, reasons: Mapping[Key, str]) -> None:
-        """Skips objects that could do harm, each with its reason."""
-        self.left_out |= reasons
+        """Marks objects that could do harm as skipped, each with its reason."""
         self.skipped |= reasons
         for key in reasons:
-            del self.objects[key]
             self.notes.pop(key, None)
 
         # A claim would wait forever for a volume that is left out.

@@ -21,6 +21,7 @@ from pytest_k8sha.core.errors import (
     ApiError,
     FileProblem,
     FileProblems,
+    Inconclusive,
     K8shaError,
     NotEvaluated,
     UsageError,
@@ -146,6 +147,18 @@ def inventory(
         }
 
     return without_computed_endpoints(objects), problems
+
+
+def list_objects(cluster: ConnectedCluster, namespace: str) -> dict[Key, Object]:
+    """Returns all objects of a namespace. Raises `Inconclusive` if a kind cannot be listed."""
+    objects, problems = inventory(cluster, namespace)
+    if problems:
+        reasons = "; ".join(f"{kind}: {reason}" for kind, reason in sorted(problems.items()))
+        raise Inconclusive(
+            f"not all objects of namespace {namespace} on cluster {cluster.name} can be listed: {reasons}",
+            remedy="grant permission to list these kinds, or repair their APIService",
+        )
+    return objects
 
 
 def without_computed_endpoints(objects: Mapping[Key, Object]) -> dict[Key, Object]:

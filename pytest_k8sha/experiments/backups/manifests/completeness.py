@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube import normalize
+from pytest_k8sha.core.finding import Finding
 from pytest_k8sha.core.text import listed
 
 if TYPE_CHECKING:
@@ -31,7 +32,6 @@ class Class(StrEnum):
 FAILING = (Class.DIFFERENT, Class.MISSING, Class.UNKNOWN)
 _CODES = {
     Class.DIFFERENT: "differs-from-backup",
-    Class.EXTRA: "extra-object",
     Class.MISSING: "missing-object",
 }
 
@@ -112,34 +112,31 @@ def _classify(expected: Object, actual: Object) -> tuple[Class, str]:
     return (Class.EQUAL, "")
 
 
-def report(
-    judge: Judge,
-    completeness: Completeness,
-    *,
-    extra_allowed: bool,
-    remedy: str = "",
-    remedy_of_different: str = "",
-) -> None:
-    """Adds a finding for every object, and the counts, to the report. With ``remedy_of_different``, the backup itself
-    is compared, without a restore."""
+def findings(
+    completeness: Completeness, remedy: str = "", remedy_of_different: str = ""
+) -> Iterator[Finding]:
+    """Yields a finding for every object. With ``remedy_of_different``, the backup itself is compared, without a
+    restore."""
     for key, (class_, reason) in sorted(completeness.classes.items()):
         description = f"{class_}: {reason}"
         if class_ is Class.EQUAL:
-            judge.passed(key, str(class_))
+            yield Finding.passed(key, str(class_))
         elif class_ is Class.UNKNOWN:
-            judge.inconclusive(key, description)
-        elif class_ is Class.SKIPPED or (class_ is Class.EXTRA and extra_allowed):
-            judge.skipped(key, description)
+            yield Finding.inconclusive(key, description)
+        elif class_ in {Class.SKIPPED, Class.EXTRA}:
+            yield Finding.skipped(key, description)
         elif class_ is Class.DIFFERENT and remedy_of_different:
-            judge.failed(
-                key,
-                seen=f"the backup differs in {reason}",
-                remedy=remedy_of_different,
-                code=_CODES[class_],
-            )
+            seen = f"the backup differs in {reason}"
+            yield Finding.failed(key, seen, remedy=remedy_of_different, code=_CODES[class_])
         else:
-            judge.failed(key, seen=description, remedy=remedy, code=_CODES[class_])
+            yield Finding.failed(key, description, remedy=remedy, code=_CODES[class_])
 
+
+def report(
+    judge: Judge, completeness: Completeness, *, remedy: str = "", remedy_of_different: str = ""
+) -> None:
+    """Adds the `findings` and the counts to the report."""
+    judge.add(findings(completeness, remedy, remedy_of_different))
     judge.table(
         "completeness",
         [{"class": str(class_), "objects": completeness.counts[class_]} for class_ in Class],

@@ -1,197 +1,99 @@
-"""Restores a manifest backup into a cluster that k8sha created, with server-side apply in dependency order."""
+"""The restore method for a manifest backup, whose destination is a whole cluster that k8sha created."""
 
 from __future__ import annotations
 
-import copy
-from collections.abc import Collection, Mapping
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
-from dataclasses import dataclass, field, replace
-from functools import partial
-from itertools import groupby
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, override
 
 from pytest_k8sha.clusters.kube import normalize
-from pytest_k8sha.clusters.kube.manifests import ORDER
 from pytest_k8sha.clusters.providers.local import sealing
-from pytest_k8sha.core.errors import (
-    ApiError,
-    Inconclusive,
-    K8shaError,
-    NotEvaluated,
-    UsageError,
-    WaitTimeout,
-)
-from pytest_k8sha.core.kubernetes.conditions import conditions_of
-from pytest_k8sha.core.kubernetes.objects import is_kubernetes_group, value_at
-from pytest_k8sha.core.kubernetes.pod_templates import built_in_template
+from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.core.finding import Finding
+from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.model import Impact
-from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.experiments.backups.isolation import kinds
-from pytest_k8sha.experiments.backups.manifests import tokens
-from pytest_k8sha.experiments.backups.manifests.adaptation import AdaptedObjects, adapt
-from pytest_k8sha.experiments.backups.manifests.backup import AT_ONCE, Backup, inventory
+from pytest_k8sha.experiments.backups.manifests import backup as backups
+from pytest_k8sha.experiments.backups.manifests import completeness, tokens
+from pytest_k8sha.experiments.backups.manifests.adaptation import adapt
+from pytest_k8sha.experiments.backups.manifests.apply import Applied, apply_in_order, is_restorable
+from pytest_k8sha.experiments.backups.restore.method import RestoreMethod
 
 if TYPE_CHECKING:
+    from collections.abc import Collection, Mapping
+
     from pytest_k8sha.clusters.cluster import ConnectedCluster
+    from pytest_k8sha.core.clock import Deadline
     from pytest_k8sha.core.kubernetes.object_keys import Key
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.experiments.backups.isolation.namespaces import RestoreIsolation
+    from pytest_k8sha.experiments.backups.restore.destination import Destination
+    from pytest_k8sha.experiments.backups.restore.safeguards import Safeguards
+
+REMEDY = "include the object's dependencies in the backup"
 
 
-FIELD_MANAGER = "pytest-k8sha-restore"
-_LAST = ("apiregistration.k8s.io", "admissionregistration.k8s.io")
-"""API groups whose objects serve or admit other objects. They are restored last: a new cluster has no pod that serves a
-webhook yet, and a policy may be newer than the objects that it would reject."""
-_ESTABLISHED_TIMEOUT = 60.0
-_RETRY_TIMEOUT = 15.0
-UNKNOWN_FIELD = "failed to create typed patch object"
-"""The message of server-side apply for an unknown field (``structured-merge-diff``). It comes with status 500."""
-
-_SERVER_FIELDS = {*normalize.METADATA} - {
-    "generateName",
-    "deletionTimestamp",
-    "deletionGracePeriodSeconds",
-}
-"""The ``metadata`` fields that are removed before an object is applied."""
-
-
-@dataclass
-class Restored:
-    """The result of a restore: the number of applied objects, and the objects that were not applied.
-
-    ``refused`` holds the server's message for each rejected object. ``unanswered`` holds the reason for each unknown
-    result: the server was busy, the connection failed, or a dependency got no response.
-    """
-
-    applied: int = 0
-    refused: dict[Key, str] = field(default_factory=dict)
-    unanswered: dict[Key, str] = field(default_factory=dict)
-    adapted: AdaptedObjects = field(default_factory=AdaptedObjects)
-    isolation: RestoreIsolation | None = None
-
-    def put(self, key: Key, error: K8shaError | None) -> None:
-        """Records the result for one object. ``error`` is None if it was applied."""
-        if error is None:
-            self.applied += 1
-        elif self._is_refusal(error):
-            self.refused[key] = str(error)
-        else:
-            self.unanswered[key] = str(error)
-
-    def _is_refusal(self, error: K8shaError) -> bool:
-        """Whether an error shows that the cluster does not accept the object."""
-        last = error.__cause__ if isinstance(error, WaitTimeout) else error
-        status = last.status if isinstance(last, ApiError) else 0
-        if isinstance(last, NotEvaluated) or status == 404:
-            # An unanswered request may explain the missing kind or namespace.
-            return not self.unanswered
-
-        # Invalid credentials (401) and throttling (429) say nothing about the object.
-        is_client_error = 400 <= status < 500 and status not in {401, 429}
-        return is_client_error or UNKNOWN_FIELD in str(last)
-
-
-@dataclass(frozen=True)
-class Exemptions:
-    """What a restore onto real nodes may do beyond the default. ``opt_out`` tells the user how to turn off the
-    isolation. The ``own_namespaces`` were created by this run, so they are restored as they were."""
-
-    allow_kinds: Collection[str] = ()
-    isolated: bool = True
-    opt_out: str = "pass --no-isolation"
-    own_namespaces: Collection[str] = ()
-
-
-def restore(
-    backup: Backup,
-    cluster: ConnectedCluster,
-    *,
-    overwrite: bool = False,
-    exemptions: Exemptions | None = None,
-) -> Restored:
-    """Applies every object that is not excluded by a rule, in dependency order. A local cluster is sealed first, unless
-    the backup is its own. Any other cluster runs pods and controllers, so it gets only the objects that are known to be
-    harmless, and their pods are isolated. Raises `Inconclusive` if they cannot be.
+class ManifestRestore(RestoreMethod):
+    """Applies every object that no rule excludes, adapted to ``cluster``.
 
     Raises `UsageError`, before changing anything, if k8sha did not create the cluster, if its impact ceiling is below
     *disrupt*, if the rules exclude every object, or, without ``overwrite``, if it already has an object of the backup.
     """
-    _require_disposable(cluster)
-    restorable = _restorable_objects(backup)
-    current, _ = inventory(cluster)
-    if not overwrite:
-        _require_no_conflict(cluster, restorable, current)
 
-    is_local = sealing.is_local(cluster.state)
-    origin = value_at(backup.about, "cluster.uid")
-    is_foreign = not origin or origin != cluster.capabilities.uid
-    adapted = adapt(restorable, current, is_local=is_local, disconnect=is_foreign and not is_local)
-    if is_local and is_foreign:
-        sealing.seal(cluster.state)
+    def __init__(
+        self,
+        backup: backups.Backup,
+        cluster: ConnectedCluster,
+        *,
+        overwrite: bool = False,
+        own_namespaces: Collection[str] = (),
+    ) -> None:
+        _require_disposable(cluster)
+        restorable = _restorable_objects(backup)
+        current, _ = backups.inventory(cluster)
+        if not overwrite:
+            _require_no_conflict(cluster, restorable, current)
 
-    if is_local:
-        return apply_in_order(cluster, adapted)
-    return _restore_safely(cluster, adapted, exemptions or Exemptions())
+        self.origin = value_at(backup.about, "cluster.uid") or ""
+        is_local = sealing.is_local(cluster.state)
+        is_foreign = not self.origin or self.origin != cluster.capabilities.uid
+        disconnect = is_foreign and not is_local
+        self.adapted = adapt(restorable, current, is_local=is_local, disconnect=disconnect)
 
+        self.objects = self.restorable = self.adapted.objects
+        self.own_namespaces = own_namespaces
+        self.absent = backup.operator_objects
+        self.applied = Applied()
+        self._backup = backup
 
-def _restore_safely(
-    cluster: ConnectedCluster, adapted: AdaptedObjects, exemptions: Exemptions
-) -> Restored:
-    # Read-only runs load this module too, and need no probes.
-    from pytest_k8sha.experiments.backups.isolation.namespaces import RestoreIsolation
+    @override
+    def leave_out(self, unsafe: Mapping[Key, str]) -> Mapping[Key, str]:
+        self.adapted.leave_out(unsafe)
+        return unsafe
 
-    foreign = {
-        key: obj
-        for key, obj in adapted.objects.items()
-        if key.namespace not in exemptions.own_namespaces
-    }
-    left_out = kinds.left_out(foreign, exemptions.allow_kinds, isolated=exemptions.isolated)
-    if adapted.objects.keys() <= left_out.keys():
-        raise Inconclusive(
-            "nothing was restored, because each object of the backup may have effects outside the cluster",
-            remedy="allow the kinds whose copies can do no harm, or restore into a local cluster",
-        )
-    adapted.leave_out(left_out)
+    @override
+    def create(
+        self, destination: Destination, safeguards: Safeguards, deadline: Deadline
+    ) -> list[Finding]:
+        objects = safeguards.delayed(safeguards.permitted(self.restorable))
+        self.applied = apply_in_order(destination.cluster, objects)
+        return [
+            Finding.failed(key, f"refused: {refusal}", remedy=REMEDY, code="restore-rejected")
+            for key, refusal in self.applied.refused.items()
+        ]
 
-    selected = {key: obj for key, obj in foreign.items() if key not in left_out}
-    names = sorted({key.namespace for key, obj in selected.items() if _may_start_pods(key, obj)})
-    if not names or not exemptions.isolated:
-        return apply_in_order(cluster, adapted)
+    @override
+    def compare(
+        self, saved: Mapping[Key, Object], live: Mapping[Key, Object], unlisted: Mapping[str, str]
+    ) -> completeness.Completeness:
+        """Also classifies the objects that are skipped, and those that only the cluster has."""
+        comparison = completeness.compare({**self._backup.objects, **saved}, live, unlisted)
 
-    # The policies need their namespaces, and must exist before anything else.
-    namespaces = {key: obj for key, obj in adapted.objects.items() if key.qualified == "Namespace"}
-    apply_in_order(cluster, AdaptedObjects(namespaces))
-    isolation = RestoreIsolation(cluster, names, exemptions.opt_out)
-    isolation.begin(selected)
+        # The content of a token Secret is not compared, but its absence must not go unnoticed.
+        for key in {*self.applied.refused, *self.applied.unanswered} - live.keys():
+            if tokens.is_requested(saved[key]):
+                comparison.classes[key] = (completeness.Class.MISSING, "not found")
 
-    restored = apply_in_order(cluster, AdaptedObjects(isolation.delayed(adapted.objects)))
-    return replace(restored, adapted=adapted, isolation=isolation)
-
-
-def _may_start_pods(key: Key, obj: Object) -> bool:
-    return bool(key.namespace) and (bool(built_in_template(obj)) or not kinds.is_known(key))
-
-
-def apply_in_order(cluster: ConnectedCluster, adapted: AdaptedObjects) -> Restored:
-    """Applies the objects of one rank in parallel. The next rank waits until they can be used."""
-    restored = Restored(adapted=adapted)
-    with ThreadPoolExecutor(AT_ONCE) as pool:
-        for _, group in groupby(in_order(adapted.objects), key=lambda item: _rank(item[0])):
-            batch = list(group)
-            for key, error in pool.map(lambda item: _apply(cluster, *item), batch):
-                restored.put(key, error)
-
-            failed = {*restored.refused, *restored.unanswered}
-            applied = {key: obj for key, obj in batch if key not in failed}
-            first_key, _ = batch[0]
-            if first_key.kind == "CustomResourceDefinition":
-                _await_kinds(cluster, applied, restored)
-            elif first_key.qualified == "Namespace":
-                # Until the namespace has a ServiceAccount, pods are rejected as forbidden, which is not retried.
-                with suppress(K8shaError):
-                    list(pool.map(lambda key: cluster.await_namespace(key.name), applied))
-    return restored
+        comparison.doubt(self.applied.unanswered)
+        for key, reason in self.adapted.skipped.items():
+            comparison.classes[key] = (completeness.Class.SKIPPED, reason)
+        return comparison
 
 
 def _require_disposable(cluster: ConnectedCluster) -> None:
@@ -203,12 +105,7 @@ def _require_disposable(cluster: ConnectedCluster) -> None:
         )
 
 
-def is_restorable(obj: Object) -> bool:
-    """Whether no rule excludes an object from restores."""
-    return not normalize.skipped(obj) or tokens.is_requested(obj)
-
-
-def _restorable_objects(backup: Backup) -> dict[Key, Object]:
+def _restorable_objects(backup: backups.Backup) -> dict[Key, Object]:
     """Returns the objects that no rule excludes. Raises `UsageError` if there are none."""
     restorable = {key: obj for key, obj in backup.objects.items() if is_restorable(obj)}
     if restorable:
@@ -234,132 +131,3 @@ def _require_no_conflict(
             f"the cluster {cluster.name} already holds {len(conflicts)} objects of the backup, such as {conflicts[0]}",
             remedy="restore into a new cluster, or allow changes to existing objects (--overwrite)",
         )
-
-
-def in_order(objects: Mapping[Key, Object]) -> list[tuple[Key, Object]]:
-    """Sorts dependencies first, and admission objects last."""
-    return sorted(objects.items(), key=lambda item: (_rank(item[0]), item[0]))
-
-
-def _rank(key: Key) -> int:
-    """Returns the step in which an object is restored: first the kinds of `ORDER`, then all others, then `_LAST`."""
-    if key.group in _LAST:
-        return len(ORDER) + 1 + _LAST.index(key.group)
-
-    # Admission rejects a pod whose RuntimeClass does not exist yet.
-    if key.qualified == "RuntimeClass.node.k8s.io":
-        return ORDER.index("PriorityClass")
-
-    # A custom kind may have the name of a built-in one, as the Service of Knative does.
-    is_custom = not is_kubernetes_group(key.group)
-    if key.kind in ORDER and not is_custom:
-        return ORDER.index(key.kind)
-    return len(ORDER)
-
-
-def clean(obj: Mapping[str, Any]) -> Object:
-    """Returns the object in a form that can be applied to another cluster."""
-    cleaned: Object = copy.deepcopy({key: value for key, value in obj.items() if key != "status"})
-    meta = cleaned["metadata"]
-    for key in _SERVER_FIELDS:
-        meta.pop(key, None)
-
-    kind = normalize.built_in(cleaned)
-    if kind in {"PersistentVolume", "PersistentVolumeClaim"}:
-        # With the annotations of its old binding, a claim becomes Lost or waits for a node of the old cluster.
-        for key in normalize.ANNOTATIONS[kind]:
-            (meta.get("annotations") or {}).pop(key, None)
-    elif kind == "ServiceAccount" and cleaned.get("secrets"):
-        cleaned["secrets"] = normalize.normal(obj).get("secrets", [])
-
-    spec = cleaned.get("spec")
-    if not isinstance(spec, dict):
-        return cleaned
-
-    # The target cluster assigns these fields itself, and the values of the source would be wrong there.
-    match kind:
-        case "Service":
-            # "None" is not an assigned address: it declares a headless Service.
-            if spec.get("clusterIP") != "None":
-                spec.pop("clusterIP", None)
-                spec.pop("clusterIPs", None)
-        case "Pod":
-            spec.pop("nodeName", None)
-            spec.pop("priority", None)
-        case "PersistentVolume" if not _is_retained(obj):
-            for key in ("uid", "resourceVersion"):
-                (spec.get("claimRef") or {}).pop(key, None)
-        case "Job" if not spec.get("manualSelector"):
-            # The generated selector and labels hold the uid of the old Job.
-            spec.pop("selector", None)
-            labels = ((spec.get("template") or {}).get("metadata") or {}).get("labels") or {}
-            for key in [key for key in labels if "controller-uid" in key]:
-                del labels[key]
-        case "Namespace":
-            spec.pop("finalizers", None)
-    return cleaned
-
-
-def _is_retained(volume: Mapping[str, Any]) -> bool:
-    """Whether a volume keeps the data of a deleted claim. Without that claim's uid, a new claim could get the data."""
-    policy = value_at(volume, "spec.persistentVolumeReclaimPolicy")
-    return bool(policy == "Retain" and value_at(volume, "status.phase") == "Released")
-
-
-def _apply(cluster: ConnectedCluster, key: Key, obj: Object) -> tuple[Key, K8shaError | None]:
-    """Applies one object. Returns the error if that fails."""
-    query = {"fieldManager": FIELD_MANAGER, "force": "true", "fieldValidation": "Strict"}
-    try:
-        path = cluster.client.discovery.find(obj["apiVersion"], key.kind).path(
-            key.namespace, key.name
-        )
-        send = partial(
-            cluster.client.request,
-            "PATCH",
-            path,
-            query=query,
-            content_type="application/apply-patch+yaml",
-        )
-        goal = f"{key} is applied"
-        eventually(
-            lambda: send(body=clean(obj)), what=goal, timeout=_RETRY_TIMEOUT, accept=lambda _: True
-        )
-    except K8shaError as error:
-        return key, error
-    return key, None
-
-
-def _await_kinds(
-    cluster: ConnectedCluster, applied: Mapping[Key, Object], restored: Restored
-) -> None:
-    """Waits until the new kinds are served. A kind that never will be, for example because of a name conflict, counts
-    as refused. One without a status counts as unanswered. The restore continues in both cases."""
-    definitions = cluster.resource("apiextensions.k8s.io/v1", "CustomResourceDefinition")
-
-    def settled(name: str) -> dict[str, Object]:
-        """Returns the conditions of a definition by type, once it is established or its names are refused."""
-        conditions = {c["type"]: c for c in conditions_of(definitions.get(name))}
-        statuses = {kind: condition["status"] for kind, condition in conditions.items()}
-        if statuses.get("Established") == "True" or statuses.get("NamesAccepted") == "False":
-            return conditions
-        return {}
-
-    served = []
-    for key, obj in applied.items():
-        try:
-            goal = f"{key} is established"
-            conditions = eventually(
-                partial(settled, key.name), what=goal, timeout=_ESTABLISHED_TIMEOUT
-            )
-            if conditions["Established"]["status"] == "True":
-                served.append(obj)
-                continue
-
-            restored.refused[key] = (
-                f"its kind is not served: {conditions['NamesAccepted'].get('message')}"
-            )
-        except K8shaError as error:
-            restored.unanswered[key] = f"its kind is not served yet: {error}"
-        restored.applied -= 1  # it was counted when the API server stored it
-
-    cluster.await_kinds(served, timeout=_ESTABLISHED_TIMEOUT)

@@ -10,22 +10,18 @@ import json
 import shutil
 import tarfile
 from collections.abc import Mapping
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, override
 
 from pytest_k8sha.core.errors import EnvironmentFailure, Inconclusive
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.settings import Settings
+from pytest_k8sha.experiments.backups.manifests.apply import apply_all
 from pytest_k8sha.experiments.backups.namespaces import claim_mounts
-from pytest_k8sha.experiments.backups.namespaces.method import (
-    BackupFailed,
-    RestoreFailed,
-    Safeguards,
-    SavedNamespace,
-)
-from pytest_k8sha.experiments.backups.namespaces.objects import apply_all, moved
+from pytest_k8sha.experiments.backups.namespaces.method import BackupFailed, SavedNamespace
 from pytest_k8sha.experiments.backups.namespaces.restore import require_bindable_claims
 from pytest_k8sha.experiments.backups.outcome.state import CLAIM
+from pytest_k8sha.experiments.backups.restore.method import RestoreFailed
 from pytest_k8sha.experiments.backups.volumes.node_access import NodeAccess, node_access
 
 if TYPE_CHECKING:
@@ -34,9 +30,12 @@ if TYPE_CHECKING:
 
     from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.clock import Deadline
+    from pytest_k8sha.core.finding import Finding
     from pytest_k8sha.core.kubernetes.object_keys import Key
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.experiments.backups.namespaces.content import NamespaceContent
+    from pytest_k8sha.experiments.backups.restore.destination import Destination
+    from pytest_k8sha.experiments.backups.restore.safeguards import Safeguards
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 
@@ -97,19 +96,14 @@ class BuiltInCopy(SavedNamespace):
             ) from error
         return f"its objects, with the Secrets, and an archive of each claim stay in {folder} until you delete it"
 
-    def restore(
-        self,
-        cluster: ConnectedCluster,
-        namespace: str,
-        cleanup: ExitStack,  # noqa: ARG002 - it creates nothing outside the namespace
-        deadline: Deadline,
-        safeguards: Safeguards | None,
-    ) -> None:
-        left_out = safeguards.left_out if safeguards else {}
-        selected = {key: obj for key, obj in self.content.restorable.items() if key not in left_out}
-        objects = moved(selected, namespace)
-        if safeguards and safeguards.isolation:
-            objects = safeguards.isolation.delayed(objects)
+    @override
+    def create(
+        self, destination: Destination, safeguards: Safeguards, deadline: Deadline
+    ) -> list[Finding]:
+        cluster = destination.cluster
+        objects = safeguards.delayed(destination.moved(safeguards.permitted(self.restorable)))
+        for service in _of_kind(objects, "Service").values():
+            drop_assigned_node_ports(service)
 
         claims = _of_kind(objects, CLAIM)
         quotas = _of_kind(objects, "ResourceQuota")
@@ -117,7 +111,7 @@ class BuiltInCopy(SavedNamespace):
         # Nothing that could start the application exists until the volumes have their data.
         apply_all(cluster, claims)
         if self._archives:
-            self._restore_volumes(cluster, namespace, deadline)
+            self._restore_volumes(destination, deadline)
 
         # A new quota rejects what it counts until its controller has calculated the usage.
         apply_all(cluster, quotas)
@@ -127,12 +121,13 @@ class BuiltInCopy(SavedNamespace):
 
         remaining = objects.keys() - claims.keys() - quotas.keys()
         apply_all(cluster, {key: objects[key] for key in remaining})
+        return []
 
-    def _restore_volumes(
-        self, cluster: ConnectedCluster, namespace: str, deadline: Deadline
-    ) -> None:
+    def _restore_volumes(self, destination: Destination, deadline: Deadline) -> None:
+        cluster = destination.cluster
+        namespace = destination.namespaces[self.content.namespace]
         nodes = _nodes_of(cluster)
-        require_bindable_claims(cluster, namespace, self.content)
+        require_bindable_claims(destination, self.content)
 
         with claim_mounts.of_restored(cluster, nodes, self.content, namespace, deadline) as mounts:
             # A static volume may be the original itself, or hold the data of something else.
@@ -146,6 +141,19 @@ class BuiltInCopy(SavedNamespace):
 
             for name, archive in self._archives.items():
                 nodes.unpack(mounts[name].node, mounts[name].directory, archive, deadline.left)
+
+
+def drop_assigned_node_ports(service: Object) -> None:
+    """Removes the node ports that no client has set, as Velero does. They may be in use, not least by the original."""
+    entries = service["metadata"].get("managedFields") or ()
+    managed = [entry.get("fieldsV1", {}).get("f:spec", {}) for entry in entries]
+    if not any("f:healthCheckNodePort" in fields for fields in managed):
+        service["spec"].pop("healthCheckNodePort", None)
+
+    for port in service["spec"].get("ports") or ():
+        item = f'k:{{"port":{port["port"]},"protocol":"{port["protocol"]}"}}'
+        if not any("f:nodePort" in fields.get("f:ports", {}).get(item, {}) for fields in managed):
+            port.pop("nodePort", None)
 
 
 def _has_file(archive: Path) -> bool:

@@ -14,8 +14,8 @@ from pytest_k8sha.core.kubernetes.pod_status import is_terminated
 from pytest_k8sha.core.kubernetes.storage import claim_names
 from pytest_k8sha.core.model import LABEL_RUN
 from pytest_k8sha.experiments.backups.manifests.adaptation import adapt
-from pytest_k8sha.experiments.backups.manifests.backup import inventory
-from pytest_k8sha.experiments.backups.manifests.restore import is_restorable
+from pytest_k8sha.experiments.backups.manifests.apply import is_restorable
+from pytest_k8sha.experiments.backups.manifests.backup import list_objects
 from pytest_k8sha.experiments.backups.outcome.state import CLAIM
 
 if TYPE_CHECKING:
@@ -120,15 +120,3 @@ class NamespaceContent:
             if key.qualified == CLAIM and key.name not in self.bound_claims:
                 reasons[f"claim {key.name}"] = normalize.skipped(obj) or "it has no volume"
         return reasons
-
-
-def list_objects(cluster: ConnectedCluster, namespace: str) -> dict[Key, Object]:
-    """Returns all objects of a namespace. Raises `Inconclusive` if a kind cannot be listed."""
-    objects, problems = inventory(cluster, namespace)
-    if problems:
-        reasons = "; ".join(f"{kind}: {reason}" for kind, reason in sorted(problems.items()))
-        raise Inconclusive(
-            f"not all objects of namespace {namespace} on cluster {cluster.name} can be listed: {reasons}",
-            remedy="grant permission to list these kinds, or repair their APIService",
-        )
-    return objects

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from abc import ABC, abstractmethod
-from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, ClassVar
+from abc import abstractmethod
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, ClassVar, override
 
 from pytest_k8sha.core.errors import ImpactRefused, K8shaError
 from pytest_k8sha.core.model import Impact, nonce
+from pytest_k8sha.experiments.backups.restore.method import RestoreMethod
 from pytest_k8sha.models.backups.tools import BackupTool
 
 if TYPE_CHECKING:
@@ -15,8 +16,7 @@ if TYPE_CHECKING:
 
     from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.clock import Deadline
-    from pytest_k8sha.core.kubernetes.object_keys import Key
-    from pytest_k8sha.experiments.backups.isolation.namespaces import RestoreIsolation
+    from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.experiments.backups.namespaces.content import NamespaceContent
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
@@ -26,20 +26,7 @@ class BackupFailed(K8shaError, AssertionError):
     """A backup was not created, or is incomplete."""
 
 
-class RestoreFailed(K8shaError, AssertionError):
-    """A restore did not bring the application back."""
-
-
-@dataclass(frozen=True)
-class Safeguards:
-    """How the copy of a user's namespace is kept from acting on production. ``left_out`` has the objects that must not
-    be created, each with the reason."""
-
-    left_out: dict[Key, str] = field(default_factory=dict)
-    isolation: RestoreIsolation | None = None
-
-
-class SavedNamespace(ABC):
+class SavedNamespace(RestoreMethod):
     """One backup of a namespace. Each subclass is a method of `Cluster.backup`."""
 
     method: ClassVar[str]
@@ -52,6 +39,10 @@ class SavedNamespace(ABC):
     def __init__(self, content: NamespaceContent) -> None:
         self.name = nonce("k8sha-backup")
         self.content = content
+        self.origin = content.cluster_uid
+        self.objects = content.objects
+        self.restorable = content.restorable
+        self.own_namespaces = [content.namespace] if content.is_own else []
         self.not_saved = content.unsaved_volumes()
         self.warnings: dict[str, str] = {}
         self.empty_claims: set[str] = set()
@@ -73,26 +64,9 @@ class SavedNamespace(ABC):
     def keep(self) -> str:
         """Makes the backup outlive the run. Returns where it is, and how to delete it."""
 
-    def with_same_fate(self, left_out: dict[Key, str]) -> dict[Key, str]:
-        """Returns ``left_out``, and the objects that this method cannot restore without them."""
-        return left_out
-
-    @abstractmethod
-    def restore(
-        self,
-        cluster: ConnectedCluster,
-        namespace: str,
-        cleanup: ExitStack,
-        deadline: Deadline,
-        safeguards: Safeguards | None,
-    ) -> None:
-        """Restores into an existing namespace, without using the cluster of the backup, which may be lost. Without
-        ``safeguards``, it restores everything as it was."""
-
-    def is_original(self, cluster: ConnectedCluster, namespace: str) -> bool:
-        """Whether this is the place from which the backup was taken."""
-        is_same_cluster = cluster.capabilities.uid == self.content.cluster_uid
-        return is_same_cluster and namespace == self.content.namespace
+    @override
+    def namespace_object(self, original: str) -> Object:
+        return self.content.namespace_object
 
     @classmethod
     def permit(cls, cluster: ConnectedCluster, verb: str, *, is_own: bool) -> None:

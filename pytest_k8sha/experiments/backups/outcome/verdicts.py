@@ -12,6 +12,7 @@ from pytest_k8sha.core.kubernetes.conditions import condition, is_condition_true
 from pytest_k8sha.core.kubernetes.endpoints import ready_endpoints, service_selects, slices_of
 from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of, value_at
+from pytest_k8sha.core.kubernetes.owners import controller
 from pytest_k8sha.core.kubernetes.pod_templates import template_of
 from pytest_k8sha.core.kubernetes.ports import target_container, target_of
 from pytest_k8sha.core.kubernetes.rollouts import replica_counts
@@ -26,6 +27,7 @@ from pytest_k8sha.experiments.backups.outcome.state import (
     class_key,
     volume_key,
 )
+from pytest_k8sha.experiments.traffic.applied_workloads import is_custom
 from pytest_k8sha.models.workloads.pod_references import references
 
 if TYPE_CHECKING:
@@ -46,7 +48,7 @@ class RestoreTarget:
     """What the cluster that received a restore can show."""
 
     find: Callable[[Key], Object | None]
-    """Returns an object of the core API group from the cluster."""
+    """Returns an object of the core API group, or a restored custom resource, from the cluster."""
     omitted: Collection[Key] = ()
     """The objects that the restore left out on purpose. What needs one of them is not evaluated."""
     runs_pods: bool = True
@@ -60,6 +62,11 @@ def has_outcome(key: Key, obj: Object) -> bool:
     if key.qualified == "Service":
         return bool(value_at(obj, "spec.selector")) and value_at(obj, "spec.type") != "ExternalName"
     return key.qualified in {CLAIM, *WORKLOADS}
+
+
+def is_ready_resource(obj: Object) -> bool:
+    """Whether an object is a custom resource that its operator reports as ready or available."""
+    return is_custom(obj) and (is_ready(obj) or is_condition_true(obj, "Available"))
 
 
 class RestoreVerdicts:
@@ -82,7 +89,12 @@ class RestoreVerdicts:
             self.findings[key] = self._judge(key, objects[key])
 
     def _judge(self, key: Key, original: Object) -> Finding:
+        if is_custom(original):
+            return self._custom_resource(key)
+
         restored = self._state.objects.get(key)
+        if restored is None and key.qualified in WORKLOADS and controller(original):
+            return self._unfinished(key, "its operator has not created it")
         if restored is None and key.kind == "Job":
             return Finding.skipped(key, "it was deleted before its pods were seen")
         if restored is None:
@@ -101,6 +113,12 @@ class RestoreVerdicts:
     def _unfinished(self, key: Key, seen: str) -> Finding:
         self.in_progress.add(key)
         return Finding.inconclusive(key, seen)
+
+    def _custom_resource(self, key: Key) -> Finding:
+        restored = self._target.find(key)
+        if restored and is_ready_resource(restored):
+            return Finding.passed(key, "it is ready")
+        return self._unfinished(key, "it was ready at the time of the backup, and is not now")
 
     def _claim(self, key: Key, original: Object, claim: Object) -> Finding:
         phase = value_at(claim, "status.phase")

@@ -29,7 +29,7 @@ _BLOCKED_TIMEOUT = 30.0
 """Seconds without progress after which a known obstacle counts. The scheduler and the binder retry within that time."""
 _STALLED_TIMEOUT = 180.0
 """The same if no obstacle is known, or on real nodes, where an operator or a node autoscaler may still remove it."""
-_TIMEOUT = 1800.0
+TIMEOUT = 1800.0
 _POLICY_DELAY = 3.0
 """Seconds for the API servers to load a new admission policy. No status reports that they have."""
 
@@ -38,22 +38,25 @@ def await_outcome(
     cluster: ConnectedCluster,
     objects: Mapping[Key, Object],
     *,
+    operated: Mapping[Key, Object] | None = None,
     omitted: Collection[Key] = (),
     simulate: bool = True,
     beside_original: bool = False,
-    timeout: float = _TIMEOUT,
+    timeout: float = TIMEOUT,
 ) -> list[Finding]:
     """Returns a finding for each claim, workload, Service and route among the restored ``objects``.
 
-    The objects have their status from the time of the backup. ``omitted`` has those that were left out on purpose. With
-    ``simulate``, a local cluster gets the nodes and volumes that they need. ``beside_original`` says that the original
-    pods still occupy the nodes.
+    The objects have their status from the time of the backup. ``operated`` has the custom resources and workloads that
+    operators must make ready, and ``omitted`` the objects that were left out on purpose. With ``simulate``, a local
+    cluster gets the nodes and volumes that they need. ``beside_original`` says that the original pods still occupy the
+    nodes.
     """
     subjects = {
         key: obj
         for key, obj in objects.items()
         if has_outcome(key, obj) and not normalize.skipped(obj)
     }
+    subjects |= operated or {}
     not_exercised = [
         key
         for key, obj in objects.items()
@@ -75,7 +78,8 @@ def await_outcome(
     )
 
     def find(key: Key) -> Object | None:
-        return cluster.resource("v1", key.kind).find(key.name, key.namespace)
+        version = subjects[key]["apiVersion"] if key in subjects else "v1"
+        return cluster.resource(version, key.kind).find(key.name, key.namespace)
 
     def reference_findings() -> list[Finding]:
         current = target(cache(find))

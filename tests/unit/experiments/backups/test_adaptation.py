@@ -8,7 +8,7 @@ import pytest
 
 from pytest_k8sha.core.errors import FileProblems
 from pytest_k8sha.core.kubernetes.object_keys import Key
-from pytest_k8sha.experiments.backups.manifests import backup, restore, selection
+from pytest_k8sha.experiments.backups.manifests import apply, backup, selection
 from pytest_k8sha.experiments.backups.manifests.adaptation import adapt
 from tests.restore_objects import NAMESPACE, by_key, claim, manifest, storage_class, volume
 
@@ -17,7 +17,7 @@ URL = {"clientConfig": {"url": "https://policy.invalid"}}
 
 def applied(*objects, is_local=True):
     adapted = adapt(by_key(*objects), (), is_local=is_local, disconnect=not is_local)
-    return [restore.clean(obj) for obj in adapted.objects.values()]
+    return [apply.clean(obj) for obj in adapted.objects.values()]
 
 
 def annotated(obj, annotations):

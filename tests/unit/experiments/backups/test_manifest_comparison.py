@@ -216,7 +216,7 @@ def test_the_finding_for_a_missing_object_refers_to_it():
     comparison = completeness.compare(by_key(deployment), {})
     judge = Judge()
 
-    completeness.report(judge, comparison, extra_allowed=True)
+    completeness.report(judge, comparison)
 
     (finding,) = judge.findings
     assert finding.code == "missing-object"

@@ -6,11 +6,13 @@ import pytest
 
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.kubernetes.object_keys import Key
+from pytest_k8sha.experiments.backups.namespaces.built_in_copy import (
+    BuiltInCopy,
+    drop_assigned_node_ports,
+)
 from pytest_k8sha.experiments.backups.namespaces.claim_mounts import placeholder
 from pytest_k8sha.experiments.backups.namespaces.content import NamespaceContent
-from pytest_k8sha.experiments.backups.namespaces.destination import remnants
-from pytest_k8sha.experiments.backups.namespaces.objects import moved
-from pytest_k8sha.experiments.backups.namespaces.restore import must_become_ready
+from pytest_k8sha.experiments.backups.restore.destination import Destination
 
 OWNED = {"ownerReferences": [{"kind": "Database", "controller": True}]}
 
@@ -29,6 +31,10 @@ def content_of(*objects):
     return NamespaceContent("east", "uid", namespace, is_own=True, objects=keyed(*objects))
 
 
+def remnants(content, live):
+    return Destination(None, {"shop": "shop"}).remnants(BuiltInCopy(content), live)
+
+
 CLAIM = make("PersistentVolumeClaim", spec={"volumeName": "disk"}, status={"phase": "Bound"})
 
 
@@ -40,14 +46,14 @@ def test_a_restored_claim_does_not_ask_for_the_original_volume():
 
 def test_a_claim_that_still_exists_is_refused():
     with pytest.raises(UsageError):
-        remnants(content_of(CLAIM), "shop", keyed(CLAIM))
+        remnants(content_of(CLAIM), keyed(CLAIM))
 
 
 def test_a_terminating_claim_and_an_old_pod_are_waited_for():
     pod = make("Pod", OWNED, spec={})
     terminating = make("PersistentVolumeClaim", {"deletionTimestamp": "2026-01-01T00:00:00Z"})
 
-    leaving = remnants(content_of(CLAIM, pod), "shop", keyed(terminating, pod))
+    leaving = remnants(content_of(CLAIM, pod), keyed(terminating, pod))
 
     assert leaving == [Key.of(CLAIM), Key.of(pod)]
 
@@ -72,23 +78,18 @@ def test_only_a_node_port_that_a_client_has_set_is_kept():
     ports = [{"port": port, "protocol": "TCP", "nodePort": 30000 + port} for port in (80, 443)]
     service = make("Service", {"managedFields": [{"fieldsV1": fields}]}, spec={"ports": ports})
 
-    (copy,) = moved(keyed(service), "copy").values()
+    drop_assigned_node_ports(service)
 
-    assert [port.get("nodePort") for port in copy["spec"]["ports"]] == [30080, None]
+    assert [port.get("nodePort") for port in service["spec"]["ports"]] == [30080, None]
 
 
 def test_a_role_binding_follows_its_service_account():
     subjects = [{"namespace": "shop"}, {"namespace": "monitoring"}]
     binding = make("RoleBinding", version="rbac.authorization.k8s.io/v1", subjects=subjects)
 
-    (copy,) = moved(keyed(binding), "copy").values()
+    (copy,) = Destination(None, {"shop": "copy"}).moved(keyed(binding)).values()
 
     assert copy["subjects"] == [{"namespace": "copy"}, {"namespace": "monitoring"}]
-
-
-def test_the_workload_of_an_operator_must_come_back():
-    assert must_become_ready(make("StatefulSet", OWNED, "apps/v1"), is_restored=False)
-    assert not must_become_ready(make("ReplicaSet", OWNED, "apps/v1"), is_restored=False)
 
 
 def test_a_placeholder_is_scheduled_like_the_application():

@@ -19,13 +19,15 @@ from pytest_k8sha.core.errors import ApiError, NotEvaluated, TransportError, Usa
 from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.model import Impact, Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
-from pytest_k8sha.experiments.backups.manifests import backup, completeness, restore
+from pytest_k8sha.experiments.backups.manifests import apply, backup, completeness
 from pytest_k8sha.experiments.backups.manifests.backup import Backup
 from pytest_k8sha.experiments.backups.manifests.completeness import Class
-from pytest_k8sha.experiments.backups.plan import ManifestsPlan, Objectives, RestorePlan
+from pytest_k8sha.experiments.backups.plan import ManifestsPlan, RestorePlan
+from pytest_k8sha.experiments.backups.restore.safeguards import Exemptions
 from pytest_k8sha.experiments.probes.interval import Interval
 from pytest_k8sha.systems.etcd import restore_checks as etcd
 from tests import detection
+from tests.restore_objects import restore_manifests
 
 RBAC = "rbac.authorization.k8s.io/v1"
 ADMISSION = "admissionregistration.k8s.io/v1"
@@ -71,9 +73,14 @@ def fake_cluster(error_for=lambda _: None):
             raise error
 
     resource = SimpleNamespace(path=lambda *segments: "/".join(segments))
-    client = SimpleNamespace(discovery=SimpleNamespace(find=lambda *_: resource), request=request)
-    state = SimpleNamespace(made=True, provider="kind")
-    return SimpleNamespace(client=client, name="east", state=state, ceiling=Impact.DISRUPT)
+    discovery = SimpleNamespace(find=lambda *_: resource, forget=lambda: None)
+    return SimpleNamespace(
+        client=SimpleNamespace(discovery=discovery, request=request),
+        name="east",
+        state=SimpleNamespace(made=True, provider="kind"),
+        ceiling=Impact.DISRUPT,
+        snapshot=SimpleNamespace(forget=lambda: None),
+    )
 
 
 def api_error(status, *causes):
@@ -83,7 +90,9 @@ def api_error(status, *causes):
 
 
 def set_live_objects(monkeypatch, *objects):
-    monkeypatch.setattr(backup, "inventory", lambda _: (by_key(*objects), {}))
+    """The cluster is empty before the restore, and has these objects after it."""
+    inventories = iter([{}, by_key(*objects)])
+    monkeypatch.setattr(backup, "inventory", lambda *_: (next(inventories), {}))
 
 
 EMPTY_CLUSTER = [manifest("Namespace", "default"), manifest("Node", "worker-1")]
@@ -233,13 +242,13 @@ def config_map(value):
 class TestRestore:
     @pytest.fixture(autouse=True)
     def empty_target(self, monkeypatch):
-        monkeypatch.setattr(restore, "inventory", lambda _: ({}, {}))
+        monkeypatch.setattr(backup, "inventory", lambda *_: ({}, {}))
 
     def test_a_job_keeps_a_manual_selector(self):
-        assert restore.clean(job(manualSelector=True))["spec"] == job(manualSelector=True)["spec"]
+        assert apply.clean(job(manualSelector=True))["spec"] == job(manualSelector=True)["spec"]
 
     def test_a_job_loses_a_generated_selector(self):
-        assert restore.clean(job())["spec"] == {"template": {"metadata": {"labels": {}}}}
+        assert apply.clean(job())["spec"] == {"template": {"metadata": {"labels": {}}}}
 
     def test_definitions_come_first_and_admission_control_last(self):
         """In a new cluster, a webhook has no backend yet, and would reject the other objects."""
@@ -253,7 +262,7 @@ class TestRestore:
             manifest("CustomResourceDefinition", "widgets", api="apiextensions.k8s.io/v1"),
         )
 
-        kinds = [key.kind for key, _ in restore.in_order(objects)]
+        kinds = [key.kind for key, _ in apply.in_order(objects)]
 
         assert kinds == [
             "CustomResourceDefinition",
@@ -267,7 +276,7 @@ class TestRestore:
 
     def test_a_backup_with_only_skipped_objects_is_rejected(self, tmp_path):
         with pytest.raises(UsageError, match="contains no restorable objects"):
-            restore.restore(Backup(tmp_path, by_key(*EMPTY_CLUSTER)), fake_cluster())
+            restore_manifests(Backup(tmp_path, by_key(*EMPTY_CLUSTER)), fake_cluster())
 
     def test_only_a_definite_rejection_fails_an_object(self, tmp_path, monkeypatch):
         timeout = TransportError("timeout", method="PATCH", path="/", cause="30 s")
@@ -281,10 +290,11 @@ class TestRestore:
         secrets = {name: manifest("Secret", name, "shop") for name in errors}
         cluster = fake_cluster(lambda obj: errors[obj["metadata"]["name"]])
         set_live_objects(monkeypatch, secrets["timed-out-but-stored"])
-        monkeypatch.setattr(restore, "_RETRY_TIMEOUT", 0.01)
+        monkeypatch.setattr(apply, "_RETRY_TIMEOUT", 0.01)
         judge = Judge()
 
-        manifests.restores(judge, inspection_of(tmp_path, secrets.values()), cluster, Objectives())
+        inspection = inspection_of(tmp_path, secrets.values())
+        manifests.check_restores(inspection, cluster, RestorePlan(), judge)
 
         verdicts = verdicts_by_name(judge)
         del verdicts["time of the restore"]
@@ -308,13 +318,11 @@ class TestRestore:
         cluster.await_namespace = ready_namespaces.add
         objects = by_key(manifest("Pod", "web", "shop"), manifest("Namespace", "shop"))
 
-        result = restore.restore(
-            Backup(tmp_path, objects), cluster, exemptions=restore.Exemptions(isolated=False)
+        method, _ = restore_manifests(
+            Backup(tmp_path, objects), cluster, Exemptions(isolated=False)
         )
 
-        assert result.applied == 2
-        assert result.refused == {}
-        assert result.unanswered == {}
+        assert method.applied == apply.Applied(count=2)
 
     @pytest.mark.parametrize(
         ("live", "exit_code"),

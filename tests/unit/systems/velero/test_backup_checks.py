@@ -15,7 +15,8 @@ import pytest
 
 from pytest_k8sha.clusters.cleanup import run_recovery
 from pytest_k8sha.clusters.kube.resources import Event
-from pytest_k8sha.core.errors import FileProblems, Inconclusive, NotEvaluated, WaitTimeout
+from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import FileProblems, Inconclusive, NotEvaluated
 from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.runtime import processes
@@ -24,7 +25,7 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.experiments.backups import plan
 from pytest_k8sha.experiments.probes.interval import Interval
 from pytest_k8sha.systems.velero import backup_checks as velero
-from pytest_k8sha.systems.velero import expected, hooks, modifiers, restore_request, server, volumes
+from pytest_k8sha.systems.velero import expected, hooks, modifiers, operations, server, volumes
 from pytest_k8sha.systems.velero.archive import Stored, read
 from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan
 from tests import detection
@@ -557,18 +558,21 @@ def test_a_hook_that_velero_does_not_tell_of_is_not_passed(
     assert [str(finding.verdict) for finding in judge.findings] == verdicts
 
 
-def test_the_first_end_of_a_restore_counts(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_first_end_of_a_restore_counts(fake_clock) -> None:
     """Velero may end a restore twice, and then tells of no hook any more."""
+    meta = {"name": "r", "namespace": "velero", "resourceVersion": "1"}
     caught = [("Finalizing", 1), ("PartiallyFailed", 1), ("Completed", 0)]
-    events = [
-        Event("MODIFIED", {"status": {"phase": phase, "hookStatus": {"hooksFailed": count}}})
-        for phase, count in caught
-    ]
-    made = {"metadata": {"name": "r", "namespace": "velero", "resourceVersion": "1"}}
-    restores: Any = SimpleNamespace(watch=lambda *_, **__: iter(events))
-    assert restore_request._await_completion(restores, made, 5)["hookStatus"] == {"hooksFailed": 1}
-    del events[1:]
-    with pytest.raises(
-        WaitTimeout, match=r"Velero has finished the restore: timed out .* last seen: Finalizing"
-    ):
-        restore_request._await_completion(restores, made, 5)
+    statuses = [{"phase": phase, "hookStatus": {"hooksFailed": count}} for phase, count in caught]
+
+    def watch(*_, timeout, **__):
+        yield from (Event("MODIFIED", {"metadata": meta, "status": each}) for each in statuses)
+        clock.pause(timeout)
+
+    restores = SimpleNamespace(watch=watch, create=lambda *_: {"metadata": meta})
+    cluster: Any = SimpleNamespace(name="prod", resource=lambda *_: restores)
+    restore = operations.Operation(cluster, "velero", "Restore", "r")
+    restore.start({})
+
+    assert restore.await_end(clock.Deadline(60))["status"]["hookStatus"] == {"hooksFailed": 1}
+    del statuses[1:]
+    assert restore.await_end(clock.Deadline(60))["status"]["phase"] == "Finalizing"

@@ -2,33 +2,29 @@
 
 from __future__ import annotations
 
-from contextlib import nullcontext
 from types import SimpleNamespace
 
 import pytest
 from pydantic import ValidationError
 
 from pytest_k8sha.clusters.cleanup import undo_names
-from pytest_k8sha.clusters.kube.discovery import Kind
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
 from pytest_k8sha.core.finding import Finding
-from pytest_k8sha.core.kubernetes.objects import group_of
 from pytest_k8sha.core.model import LABEL_RUN, ObjectRef, Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.experiments.backups import real_restores
 from pytest_k8sha.experiments.backups.isolation import enforcement, namespaces, policies
+from pytest_k8sha.experiments.backups.restore import driver
 from pytest_k8sha.experiments.undo_handlers import WAYS
 from pytest_k8sha.models.network import policy
 from pytest_k8sha.models.network.connectivity_matrix import ConnectionOutcome, ProbeResult
 from pytest_k8sha.models.network.endpoints import Address, Namespace, Pod
 from pytest_k8sha.models.network.evaluate import Evaluator
-from pytest_k8sha.systems.velero import restore_request, trial_restore, volumes
+from pytest_k8sha.systems.velero import trial_restore, volumes
 from tests.unit.addon_clusters import network_policy, resource
 from tests.unit.velero_backups import CLAIM, stored, wanted
 
-TIMES = {"startTimestamp": "2026-01-01T00:00:00Z", "completionTimestamp": "2026-01-01T00:00:09Z"}
 ANY_EGRESS = "{podSelector: {}, egress: [{}]}"
-DELAYED_POD = resource("Pod", "copy/worker", "{initContainers: [{name: k8sha-await-isolation}]}")
 
 
 def pod_in(name, number=1):
@@ -36,74 +32,10 @@ def pod_in(name, number=1):
     return Pod(f"pod-{number}", namespace, f"10.1.0.{number}", {})
 
 
-class FakeCluster:
-    """Lists ``objects``, and notes each change in ``events``. Its restore starts one pod."""
-
-    name = "prod"
-
-    def __init__(self):
-        self.objects = []
-        self.events = []
-        self.restore_spec = None
-        self.state = SimpleNamespace(options={})
-        self.guard = SimpleNamespace(journal=None)
-        self.capabilities = SimpleNamespace(known={"nodes:real": ""})
-        self.client = SimpleNamespace(discovery=SimpleNamespace(unavailable={}))
-        self.snapshot = SimpleNamespace(
-            forget=lambda: None, derived=lambda _, read: read(), current=self.current
-        )
-
-    @property
-    def kinds(self):
-        verbs = frozenset({"list"})
-        return [Kind(group_of(obj), "v1", obj["kind"], "", True, verbs) for obj in self.objects]
-
-    def current(self, version, kind, namespace=""):
-        objects = [o for o in self.objects if (o["apiVersion"], o["kind"]) == (version, kind)]
-        return [o for o in objects if namespace in {"", o["metadata"].get("namespace")}]
-
-    def resource(self, version, kind):
-        return SimpleNamespace(
-            list=lambda namespace: self.current(version, kind, namespace),
-            apply=lambda *_: self.events.append(kind),
-            get=lambda name, *_: {**resource(kind, name), "status": {"hard": {"pods": "0"}}},
-            delete=self.delete_pod,
-        )
-
-    def create_namespace(self, _):
-        return "copy"
-
-    def delete_namespace(self, *_, **__):
-        self.events.append("namespace deleted")
-
-    def delete_pod(self, *_, **__):
-        self.events.append("pod deleted")
-        self.objects = [
-            obj
-            for obj in self.objects
-            if obj["metadata"]["name"] != "worker" or obj["metadata"]["namespace"] != "copy"
-        ]
-
-    def restored(self, _backup, _plan, spec, more_rules):
-        self.events.append("Restore")
-        self.restore_spec = spec
-        self.objects.append(DELAYED_POD if more_rules else resource("Pod", "copy/worker"))
-        return nullcontext(TIMES)
-
-
-@pytest.fixture
-def prod(monkeypatch, fake_clock):
-    monkeypatch.setattr(restore_request, "restored", FakeCluster.restored)
-    monkeypatch.setattr(trial_restore.backups, "inventory", lambda _: ({}, {}))
-    monkeypatch.setattr(trial_restore, "release_all", lambda *_: None)
-    monkeypatch.setattr(enforcement, "blocks_egress", lambda *_: True)
-    return FakeCluster()
-
-
 def restore(cluster, *objects, **plan):
     judge = Judge()
     backup = stored(CLAIM, *objects)
-    backup.about["status"].update(TIMES)
+    backup.about["status"].update(cluster.status)
     trial_restore.restores(judge, cluster, backup, wanted(**plan))
     return judge
 
@@ -140,6 +72,7 @@ def test_the_policy_exists_for_as_long_as_the_pods(prod):
     assert prod.events == [
         "NetworkPolicy",
         "Restore",
+        "Restore deleted",
         "ResourceQuota",
         "pod deleted",
         "namespace deleted",
@@ -296,7 +229,7 @@ def test_a_claim_is_restored_if_its_files_and_pods_are(
     compared = files(ObjectRef("PersistentVolumeClaim", "mysql-0", "copy"), "")
     started = workload(ObjectRef("StatefulSet", "mysql", "copy"), "")
     monkeypatch.setattr(volumes, "judge_restored_files", lambda judge, *_: judge.add([compared]))
-    monkeypatch.setattr(trial_restore, "await_outcome", lambda *_, **__: [started])
+    monkeypatch.setattr(driver, "await_outcome", lambda *_, **__: [started])
 
     rows = restore(prod).tables.get(real_restores.TABLE, [])
 
@@ -307,10 +240,28 @@ def test_a_claim_is_restored_if_its_files_and_pods_are(
 @pytest.mark.parametrize(
     ("isolated", "verdict"), [(True, Verdict.INCONCLUSIVE), (False, Verdict.FAILED)]
 )
-def test_a_hook_may_fail_because_of_the_isolation(prod, monkeypatch, isolated, verdict):
-    status = {**TIMES, "hookStatus": {"hooksAttempted": 1, "hooksFailed": 1}}
-    monkeypatch.setattr(restore_request, "restored", lambda *_, **__: nullcontext(status))
+def test_a_hook_may_fail_because_of_the_isolation(prod, isolated, verdict):
+    prod.status["hookStatus"] = {"hooksAttempted": 1, "hooksFailed": 1}
 
     verdicts = {each.subject: each.verdict for each in restore(prod, isolated=isolated).findings}
 
     assert verdicts["hooks of the restore"] is verdict
+
+
+def test_a_copy_gets_the_pod_security_level_but_no_other_label(prod):
+    level = {"pod-security.kubernetes.io/enforce": "restricted"}
+    original = resource("Namespace", "shop")
+    original["metadata"]["labels"] = {**level, "may-reach-the-database": "true"}
+
+    restore(prod, original)
+
+    assert prod.created["Namespace"]["metadata"] == {"name": "copy", "labels": level}
+
+
+def test_pods_that_cannot_be_stopped_are_reported(prod, monkeypatch):
+    monkeypatch.setattr(prod, "delete_pod", lambda: None)
+
+    findings = [each for each in restore(prod).findings if each.object == namespaces.SUBJECT]
+
+    assert any(finding.is_inconclusive for finding in findings)
+    assert prod.events[-1] == "namespace deleted"

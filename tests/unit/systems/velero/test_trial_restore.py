@@ -16,16 +16,26 @@ from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
 from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.model import Impact, Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.experiments.backups.restore import driver
 from pytest_k8sha.experiments.backups.volumes.file_digests import Entry, Tree
-from pytest_k8sha.systems.velero import expected, restore_request, server, volumes
+from pytest_k8sha.systems.velero import expected, server, stored_restore, volumes
 from pytest_k8sha.systems.velero import trial_restore as velero_restore
 from pytest_k8sha.systems.velero.restore_plan_sections import VeleroPlan
+from tests.unit.addon_clusters import resource
 from tests.unit.velero_backups import BINDING, CLAIM, RECLAIM, rules, stored, wanted
 
 
+def restorable(backup, **plan):
+    return stored_restore.NewClusterRestore(backup, wanted(**plan), Path(), None).restorable
+
+
+def modifiers_file(text, folder):
+    rules(text, folder)
+    return folder / "modifiers.yaml"
+
+
 def test_what_a_restore_has_to_bring(tmp_path: Path) -> None:
-    """Objects in their new namespace, and whom bindings name with them; modifiers look at the old one. What has run to
-    its end, and a volume that its claim gets anew, do not come back."""
+    """Objects after the modifiers. What has run to its end, and a volume that its claim gets anew, do not come back."""
     done = {
         "apiVersion": "batch/v1",
         "kind": "Job",
@@ -35,13 +45,9 @@ def test_what_a_restore_has_to_bring(tmp_path: Path) -> None:
     volume = {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "v"}}
     gone = {**volume, "spec": {"persistentVolumeReclaimPolicy": "Delete"}}
     text = "- conditions: {groupResource: '**', namespaces: [shop]}\n  patches: [{operation: remove, path: /spec}]\n"
-    found = expected.expected_objects(
-        stored(CLAIM, BINDING, done, gone), {"shop": "new"}, rules(text, tmp_path)
-    )
-    claim, binding = Key("", "PersistentVolumeClaim", "new", "mysql-0"), Key.of(BINDING)
-    assert set(found) == {claim, binding}
-    assert "spec" not in found[claim]
-    assert [subject.get("namespace") for subject in found[binding]["subjects"]] == ["new", None]
+    found = restorable(stored(CLAIM, BINDING, done, gone), modifiers=modifiers_file(text, tmp_path))
+    assert set(found) == {Key.of(CLAIM), Key.of(BINDING)}
+    assert "spec" not in found[Key.of(CLAIM)]
 
 
 @pytest.mark.parametrize(
@@ -54,7 +60,7 @@ def test_a_value_of_a_modifier_needs_no_quotation_marks(
     """Velero reads the file by sigs.k8s.io/yaml, which makes a text of a number (internal/resourcemodifiers)."""
     patch = f"{{operation: add, path: /spec/extra, value: {value}}}"
     text = f"- conditions: {{groupResource: '**'}}\n  patches: [{patch}]\n"
-    found = expected.expected_objects(stored(CLAIM), {}, rules(text, tmp_path))
+    found = restorable(stored(CLAIM), modifiers=modifiers_file(text, tmp_path))
     assert found[Key.of(CLAIM)]["spec"]["extra"] == restored
 
 
@@ -112,7 +118,7 @@ def test_a_restore_without_volumes_brings_no_snapshots() -> None:
         "metadata": meta,
     }
     content = {**snapshot, "kind": "VolumeSnapshotContent", "metadata": {"name": "content"}}
-    assert [*expected.expected_objects(stored(CLAIM, snapshot, content), {})] == [Key.of(CLAIM)]
+    assert [*restorable(stored(CLAIM, snapshot, content))] == [Key.of(CLAIM)]
 
 
 def test_a_restore_brings_none_of_velero_s_own_backups() -> None:
@@ -126,7 +132,7 @@ def test_a_restore_brings_none_of_velero_s_own_backups() -> None:
         for kind in [*own, "Schedule"]
     ]
     objects.append({"apiVersion": "postgresql.cnpg.io/v1", "kind": "Backup", "metadata": meta})
-    restored = expected.expected_objects(stored(*objects), {})
+    restored = restorable(stored(*objects))
     assert [(key.group, key.kind) for key in restored] == [
         ("velero.io", "Schedule"),
         ("postgresql.cnpg.io", "Backup"),
@@ -312,83 +318,107 @@ def test_whose_disks_a_trial_leaves_alone() -> None:
         assert bool(volumes.on_disks(backup)) is alone, policy
 
 
-def test_velero_receives_the_exclusions(monkeypatch: pytest.MonkeyPatch) -> None:
+def in_copy(obj):
+    return {**obj, "metadata": {**obj["metadata"], "namespace": "copy"}}
+
+
+def test_velero_receives_the_exclusions(prod) -> None:
     """What is at work outside, and the kinds that the plan leaves out: neither is restored nor missed."""
-    objects = [
-        {"apiVersion": "v1", "kind": kind, "metadata": {"name": "o", "namespace": "shop"}}
-        for kind in ("HTTPProxy", "Secret", "ConfigMap")
-    ]
-    backup, specs, judge = stored(*objects), list[Any](), Judge()
+    objects = [resource(kind, "shop/o") for kind in ("HTTPProxy", "Secret", "ConfigMap")]
+    backup, judge = stored(*objects), Judge()
     backup.resources[Key.of(objects[0])] = "httpproxies.projectcontour.io"
-    ended = {
-        "startTimestamp": "2026-01-01T00:00:00Z",
-        "completionTimestamp": "2026-01-01T00:00:09Z",
-    }
-    back = copy.deepcopy(objects[2])
-    back["metadata"]["namespace"] = "new"
-    monkeypatch.setattr(
-        restore_request,
-        "restored",
-        lambda *words, **_: nullcontext(specs.append(words[-1]) or ended),
-    )
-    monkeypatch.setattr(velero_restore.backups, "inventory", lambda _: ({Key.of(back): back}, {}))
-    monkeypatch.setattr(velero_restore, "release_all", lambda *_: None)
-    cluster: Any = SimpleNamespace(
-        name="prod",
-        client=None,
-        create_namespace=lambda _: "new",
-        delete_namespace=lambda *_, **__: None,
-    )
-    velero_restore.restores(judge, cluster, backup, wanted(excluded=["Secret"], isolated=False))
-    assert specs[0]["excludedResources"] == ["httpproxies.projectcontour.io", "secret"]
+    prod.objects.append(in_copy(objects[2]))
+
+    velero_restore.restores(judge, prod, backup, wanted(excluded=["Secret"], isolated=False))
+
+    assert prod.restore_spec["excludedResources"] == ["httpproxies.projectcontour.io", "secret"]
     assert {finding.subject: str(finding.verdict) for finding in judge.findings} == {
         "isolation of the restored pods": "not evaluated",
         "HTTPProxy shop/o": "not evaluated",
         "Secret shop/o": "not evaluated",
-        "ConfigMap new/o": "passed",
+        "ConfigMap copy/o": "passed",
     }
+
+
+SETTINGS = resource("ConfigMap", "shop/settings")
+
+
+def verdict_of(cluster, *objects, **plan):
+    judge = Judge()
+    cluster.objects.append(in_copy(SETTINGS))
+    plan = wanted(isolated=False, **plan)
+    velero_restore.restores(judge, cluster, stored(SETTINGS, *objects), plan)
+    return judge.conclude()[0]
+
+
+@pytest.mark.parametrize(
+    ("status", "verdict"),
+    [({}, Verdict.PASSED), ({"phase": "PartiallyFailed", "errors": 1}, Verdict.INCONCLUSIVE)],
+)
+def test_equal_objects_do_not_pass_if_velero_reports_an_error(prod, status, verdict):
+    """The error may be that of a volume whose files cannot be compared."""
+    prod.status |= status
+
+    assert verdict_of(prod) is verdict
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "verdict"),
+    [
+        ("True", "True", Verdict.PASSED),
+        ("True", "False", Verdict.INCONCLUSIVE),
+        ("False", "False", Verdict.PASSED),
+    ],
+)
+def test_a_custom_resource_that_was_ready_must_be_ready_again(prod, before, after, verdict):
+    def database(ready):
+        status = {"conditions": [{"type": "Ready", "status": ready}]}
+        return resource("Database.example.com", "shop/db") | {"status": status}
+
+    prod.objects.append(in_copy(database(after)))
+
+    assert verdict_of(prod, database(before), allowKinds=["Database"]) is verdict
+
+
+@pytest.mark.parametrize(
+    ("is_restored", "allowed", "verdict"),
+    [
+        (True, [], Verdict.INCONCLUSIVE),
+        (False, ["Database"], Verdict.INCONCLUSIVE),
+        (False, [], Verdict.PASSED),
+    ],
+    ids=["without a ready pod", "not created by its operator", "left out with its owner"],
+)
+def test_the_workload_of_an_operator_must_come_back(prod, is_restored, allowed, verdict):
+    database = resource("Database.example.com", "shop/db")
+    database["metadata"]["uid"] = "database"
+    workload = resource("StatefulSet.apps", "shop/db", "{template: {spec: {containers: []}}}")
+    owner = {"kind": "Database", "uid": "database", "controller": True}
+    workload["metadata"] |= {"uid": "set", "ownerReferences": [owner]}
+    prod.objects += [in_copy(database)] if allowed else []
+    prod.objects += [in_copy(workload)] if is_restored else []
+
+    assert verdict_of(prod, database, workload, allowKinds=allowed) is verdict
 
 
 @pytest.mark.parametrize(
     ("space", "left"), [("shop", ["persistentvolumeclaims", "persistentvolumes"]), ("bank", [])]
 )
 def test_a_disk_elsewhere_leaves_no_volume_out(
-    space: str, left: list[str], monkeypatch: pytest.MonkeyPatch
+    prod, space: str, left: list[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """A backup of all namespaces may hold the disk of one that the plan does not name: that is not restored, and the
     others' files must come back all the same."""
     spec = {"volumeName": "pvc-1"}
     disk = {**CLAIM, "metadata": {"name": "disk", "namespace": space}, "spec": spec}
-    backup, specs, judge, read = (
-        stored({**CLAIM, "spec": spec}, disk),
-        list[Any](),
-        Judge(),
-        list[Any](),
-    )
+    backup, judge, read = stored({**CLAIM, "spec": spec}, disk, SETTINGS), Judge(), []
     backup.volumes = [
         {"pvcNamespace": "shop", "pvcName": "mysql-0", "backupMethod": "PodVolumeBackup"},
         {"pvcNamespace": space, "pvcName": "disk", "backupMethod": "NativeSnapshot"},
     ]
-    ended = {
-        "startTimestamp": "2026-01-01T00:00:00Z",
-        "completionTimestamp": "2026-01-01T00:00:09Z",
-    }
-    monkeypatch.setattr(
-        restore_request,
-        "restored",
-        lambda *words, **_: nullcontext(specs.append(words[-1]) or ended),
-    )
-    monkeypatch.setattr(velero_restore.backups, "inventory", lambda _: ({}, {}))
-    monkeypatch.setattr(velero_restore, "release_all", lambda *_: None)
     monkeypatch.setattr(volumes, "judge_restored_files", lambda *_: read.append("files"))
-    cluster: Any = SimpleNamespace(
-        name="prod",
-        client=None,
-        create_namespace=lambda _: "new",
-        delete_namespace=lambda *_, **__: None,
-    )
-    velero_restore.restores(judge, cluster, backup, wanted(isolated=False))
-    assert specs[0]["excludedResources"] == left
+    velero_restore.restores(judge, prod, backup, wanted(isolated=False))
+    assert prod.restore_spec["excludedResources"] == left
     open_ = [
         finding.subject for finding in judge.findings if finding.verdict is Verdict.INCONCLUSIVE
     ]
@@ -398,42 +428,22 @@ def test_a_disk_elsewhere_leaves_no_volume_out(
 
 
 def test_a_namespace_that_the_backup_lacks_is_not_passed(
-    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+    prod, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     """What the backup holds of the other one comes back and has its data; of this one nothing was looked at."""
     backup = stored({**CLAIM, "spec": {"volumeName": "pvc-1"}})
     saved = {"backupMethod": "PodVolumeBackup", "result": "succeeded", "pvbInfo": {"size": 9}}
     backup.volumes = [{"pvcNamespace": "shop", "pvcName": "mysql-0", **saved}]
-    live = [
-        {**CLAIM, "spec": {}, "metadata": {**CLAIM["metadata"], "namespace": space}}
-        for space in ("shop", "new")
-    ]
-    ended = {
-        "startTimestamp": "2026-01-01T00:00:00Z",
-        "completionTimestamp": "2026-01-01T00:00:09Z",
-    }
-    monkeypatch.setattr(restore_request, "restored", lambda *_, **__: nullcontext(ended))
-    monkeypatch.setattr(
-        velero_restore.backups, "inventory", lambda _: ({Key.of(one): one for one in live}, {})
-    )
-    monkeypatch.setattr(velero_restore, "release_all", lambda *_: None)
-    monkeypatch.setattr(velero_restore, "await_outcome", lambda *_, **__: [])
-    monkeypatch.setattr(velero_restore.private_store, "_download", lambda *_: {})
+    prod.objects += [{**CLAIM, "spec": {}}, in_copy({**CLAIM, "spec": {}})]
+    prod.apply = lambda _: None
+    monkeypatch.setattr(driver, "await_outcome", lambda *_, **__: [])
+    monkeypatch.setattr(stored_restore.private_store, "_download", lambda *_: {})
     velero = SimpleNamespace(keep=lambda *_, **__: None)
-    monkeypatch.setattr(velero_restore.server, "running", lambda *_, **__: nullcontext(velero))
+    monkeypatch.setattr(server, "running", lambda *_, **__: nullcontext(velero))
     monkeypatch.setattr(volumes, "judge_restored_files", lambda *_: None)
-    cluster: Any = SimpleNamespace(
-        name="prod",
-        client=SimpleNamespace(discovery=SimpleNamespace(forget=lambda: None)),
-        create_namespace=lambda _: "new",
-        delete_namespace=lambda *_, **__: None,
-        apply=lambda _: None,
-        state=SimpleNamespace(provider="kind"),
-        resource=lambda *_: SimpleNamespace(apply=lambda *_: None),
-    )
     looks = (
-        lambda judge, given: velero_restore.restores(judge, cluster, backup, given),
-        lambda judge, given: velero_restore.moves(judge, cluster, backup, given, tmp_path, None),
+        lambda judge, given: velero_restore.restores(judge, prod, backup, given),
+        lambda judge, given: velero_restore.moves(judge, prod, backup, given, tmp_path, None),
         lambda judge, given: volumes.check_volume_data(backup, given, judge),
     )
     for number, look in enumerate(looks):
@@ -470,7 +480,7 @@ def test_another_cluster_must_allow_the_restore_and_know_the_backup(
     ceiling: Impact, error: type[Exception], said: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Else nothing is made there: no namespace, and no restore that could only fail."""
-    monkeypatch.setattr(restore_request, "_SYNC_TIMEOUT", 0.01)
+    monkeypatch.setattr(stored_restore, "_SYNC_TIMEOUT", 0.01)
     there = SimpleNamespace(find=lambda *_: None)
     cluster: Any = SimpleNamespace(name="west", ceiling=ceiling, resource=lambda *_: there)
     with pytest.raises(error, match=said):
@@ -485,7 +495,7 @@ def test_another_cluster_may_have_a_backup_of_the_same_name(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """Its own, of the same schedule or before the same upgrade: that this comes back there says nothing of ours."""
-    monkeypatch.setattr(restore_request, "_SYNC_TIMEOUT", 0.01)
+    monkeypatch.setattr(stored_restore, "_SYNC_TIMEOUT", 0.01)
     backup = stored(CLAIM)
     backup.about["status"] |= {
         "startTimestamp": "2026-12-17T01:00:00Z",
@@ -496,7 +506,7 @@ def test_another_cluster_may_have_a_backup_of_the_same_name(
     for known, error in ((own, Inconclusive), ({"status": backup.status}, None)):
         cluster.resource = lambda *_, known=known: SimpleNamespace(find=lambda *_: known)
         with pytest.raises(error, match="has not synced") if error else nullcontext():
-            restore_request.await_backup(cluster, backup, wanted(otherCluster="west"))
+            stored_restore.await_backup(cluster, backup, wanted(otherCluster="west"))
 
 
 def file(
