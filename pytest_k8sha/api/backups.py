@@ -61,7 +61,8 @@ class ClusterBackups:
     def backup(self, namespace: str, method: str, timeout: float) -> NamespaceBackup:
         cluster = self.cluster
         namespace = namespace or cluster.namespace
-        is_default = cluster.guard.owns(namespace) and namespace == cluster.namespace
+        is_current = cluster.guard.owns(namespace) and namespace == cluster.namespace
+        is_default = is_current and not cluster.bound_namespace
         cluster.await_applied()
 
         cleanup = self._cleanup(f"the backup of namespace {namespace}")
@@ -144,6 +145,7 @@ class ClusterBackups:
         opened = self._find(backup)
         opened.is_restored = True
         saved = opened.saved
+        namespace = namespace or cluster.bound_namespace
         if not namespace:
             namespace = cluster.namespace if opened.is_of_default_namespace else backup.namespace
 
