@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import threading
+from collections import defaultdict
 from collections.abc import Collection
 from importlib import resources
 from typing import TYPE_CHECKING, Any
@@ -43,7 +45,7 @@ def source_files(package: str) -> dict[str, str]:
 
 
 class Agents:
-    """One privileged pod on each node that has a caller. Not thread-safe."""
+    """One privileged pod on each node that has a fault. Only `ask` is thread-safe."""
 
     def __init__(self, cluster: ConnectedCluster) -> None:
         self._cluster = cluster
@@ -53,6 +55,7 @@ class Agents:
         """Unique, so that the agents remove only their own rules."""
         self.sessions: dict[str, ExecSession] = {}
         self._journalled: dict[str, int] = {}
+        self._in_use = defaultdict[str, threading.Lock](threading.Lock)
 
     def start(self, nodes: Collection[str]) -> None:
         """Starts an agent on each of the nodes that has none.
@@ -134,7 +137,7 @@ class Agents:
         cluster = self._cluster
         # When its pod is deleted, an agent removes its rules.
         delete = undo.Undo("DELETE", f"/api/v1/namespaces/{self._namespace}/pods/{pod}")
-        self._journalled[node] = undo.begin(cluster, f"calls of the pods on {node}", [delete])
+        self._journalled[node] = undo.begin(cluster, f"network of the pods on {node}", [delete])
         self.sessions[node] = ExecSession(
             cluster.client, pod, self._namespace, self._command("serve")
         )
@@ -193,8 +196,10 @@ class Agents:
 
         Raises `Inconclusive` if the agent has ended, or cannot change the pod's network.
         """
+        text = json.dumps(request).encode() + b"\n"
         try:
-            _, line = self.sessions[node].ask(json.dumps(request).encode() + b"\n", b"= ", _ANSWER)
+            with self._in_use[node]:
+                _, line = self.sessions[node].ask(text, b"= ", _ANSWER)
         except RequestError as error:
             raise Inconclusive(
                 f"the proxy on node {node} has ended, and its faults with it: {error}"
@@ -202,7 +207,7 @@ class Agents:
 
         answer: dict[str, Any] = json.loads(line)
         if "error" in answer:
-            problem = f"the proxy on node {node} cannot intercept calls: {answer['error']}"
+            problem = f"the proxy on node {node} cannot intercept packets: {answer['error']}"
             raise Inconclusive(problem, remedy=answer.get("remedy"))
         return answer
 

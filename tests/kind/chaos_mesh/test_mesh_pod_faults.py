@@ -10,8 +10,8 @@ import pytest
 from pytest_k8sha.clusters.kube.streaming.execute import ExecResult, execute
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.experiments.faults.engines.partition import api_endpoints
 from pytest_k8sha.experiments.faults.faults import pod_fault
+from pytest_k8sha.experiments.faults.network.sides import api_endpoints
 from tests.kind.chaos_mesh import mesh_rig
 from tests.kind.chaos_mesh.mesh_rig import Stage
 

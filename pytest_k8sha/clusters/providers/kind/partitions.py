@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from ipaddress import ip_address
+from ipaddress import ip_network
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.providers.base import Address
@@ -13,6 +13,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.providers.kind.engine import Engine
 
 CHAIN = "K8SHA-PARTITION"
+"""The name of a partition is appended to it."""
 
 CONNECT_TIMEOUT = 2
 """Seconds after which a connection counts as dropped."""
@@ -36,16 +37,18 @@ shift
 """
 """Finds the pod's sandbox, which keeps its network namespace while its containers restart."""
 
-# Defines `remove`, which deletes the chain. Its arguments are the command that enters a network namespace.
-_REMOVE = f"""
-remove() {{
+# Defines `remove`. Its arguments are a pattern of chain names, and the command that enters a network namespace.
+_REMOVE = r"""
+remove() {
+  chain=$1; shift
   for tool in iptables ip6tables; do
-    "$@" $tool -w -t raw -S {CHAIN} > /dev/null 2>&1 || continue
-    "$@" $tool -w -t raw -F {CHAIN} || return
-    for hook in PREROUTING OUTPUT; do while "$@" $tool -w -t raw -D $hook -j {CHAIN} 2> /dev/null; do :; done; done
-    "$@" $tool -w -t raw -X {CHAIN}
+    for table in raw mangle; do
+      changes=$("$@" $tool -w -t $table -S 2> /dev/null |
+        sed -nE "s/^-A (.* -j $chain)$/-D \1/p; s/^-N ($chain)$/-F \1\n-X \1/p" | LC_ALL=C sort)
+      [ -z "$changes" ] || printf '*%s\n%s\nCOMMIT\n' $table "$changes" | "$@" $tool-restore -w --noflush || return
+    done
   done
-}}
+}
 """
 
 # Tries pairs of address and port at the same time, and prints those that answer. A refusal is an answer too.
@@ -76,14 +79,22 @@ class Partitions:
     def __init__(self, engine: Engine) -> None:
         self._engine = engine
 
-    def partition(self, node: str, pod: str, addresses: Sequence[Address]) -> None:
+    def partition(
+        self,
+        node: str,
+        pod: str,
+        addresses: Sequence[Address],
+        name: str = "",
+        direction: str = "both",
+    ) -> None:
         if not pod:
             addresses = [*addresses, *self._kubelet_addresses(node, addresses)]
 
         for version, tool in ((4, "iptables-restore"), (6, "ip6tables-restore")):
-            family = [address for address in addresses if ip_address(address.ip).version == version]
+            family = [address for address in addresses if ip_network(address.ip).version == version]
             if family:
-                self._run(node, pod, f"$enter {tool} -w --noflush", stdin=rules(family).encode())
+                text = rules(CHAIN + name, family, direction, forwards=not pod)
+                self._run(node, pod, f"$enter {tool} -w --noflush", stdin=text.encode())
 
     def _kubelet_addresses(self, node: str, blocked: Sequence[Address]) -> list[Address]:
         """Returns the other addresses of the API server, if its port is blocked. The kubelet connects by host name: to
@@ -100,15 +111,13 @@ class Partitions:
         answered = self._run(node, pod, _CONNECT, *arguments).splitlines()
         return [address for address in addresses if f"{address.ip} {address.port}" in answered]
 
-    def rejoin(self, node: str, pod: str) -> None:
-        self._run(node, pod, f"{_REMOVE}\nremove $enter", missing_ok=True)
+    def rejoin(self, node: str, pod: str, name: str = "") -> None:
+        self._run(node, pod, f'{_REMOVE}\nremove "$1" $enter', CHAIN + name, missing_ok=True)
 
     def rejoin_all(self, node: str) -> None:
-        """Removes the rules from the node and from all of its pods."""
-        script = (
-            f'{_REMOVE}\nremove && for net in /run/netns/*; do remove nsenter "--net=$net"; done'
-        )
-        self._run(node, "", script)
+        """Removes the rules of all partitions from the node and from all of its pods."""
+        script = 'remove "$1" && for net in /run/netns/*; do remove "$1" nsenter "--net=$net"; done'
+        self._run(node, "", f"{_REMOVE}\n{script}", f"{CHAIN}[^ ]*")
 
     def _run(
         self,
@@ -132,13 +141,22 @@ class Partitions:
         return done.stdout
 
 
-def rules(addresses: Sequence[Address]) -> str:
+def rules(chain: str, addresses: Sequence[Address], direction: str, *, forwards: bool) -> str:
     """Returns the input of iptables-restore. The table ``raw`` comes before connection tracking and address
     translation, so established connections are cut too."""
-    lines = ["*raw", f":{CHAIN} - [0:0]", f"-I PREROUTING -j {CHAIN}", f"-I OUTPUT -j {CHAIN}"]
+    sides = {"ingress": "s", "egress": "d", "both": "sd"}[direction]  # source and destination
+    drops = []
     for address in addresses:
-        for side in ("s", "d"):  # source and destination
+        for side in sides:
             port = f" -p tcp --{side}port {address.port:d}" if address.only_port else ""
-            lines.append(f"-A {CHAIN} -{side} {ip_address(address.ip)}{port} -j DROP")
+            drops.append(f"-A {chain} -{side} {ip_network(address.ip)}{port} -j DROP")
 
-    return "\n".join([*lines, "COMMIT", ""])
+    hooks = {"raw": ["PREROUTING", "OUTPUT"]}
+    if forwards:  # a packet to a Service has its real destination only when it leaves the node
+        hooks["mangle"] = ["POSTROUTING"]
+
+    lines = []
+    for table, names in hooks.items():
+        calls = [f"-I {hook} -j {chain}" for hook in names]
+        lines += [f"*{table}", f":{chain} - [0:0]", *calls, *drops, "COMMIT"]
+    return "\n".join([*lines, ""])

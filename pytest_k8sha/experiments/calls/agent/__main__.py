@@ -38,7 +38,7 @@ def guard(chain: str) -> None:
                     fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
                     break
 
-    for uid in _STATE.read_text().split():
+    for uid in set(_STATE.read_text().split()):
         from pytest_k8sha.experiments.calls.agent.network import Network
 
         with suppress(LookupError):

@@ -22,7 +22,7 @@ _COUNTERS = re.compile(r"^\[(\d+):\d+\] | -c (\d+) \d+")
 class NotInstalled(OSError):
     """The node lacks a program of the package iptables."""
 
-    remedy = "install the package iptables on that node, or run the caller on a node that has it"
+    remedy = "install the package iptables on that node, or run the pod on a node that has it"
 
 
 def search_path() -> str:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ctypes
 import ipaddress
+import itertools
 import os
 import re
 import socket
@@ -18,6 +19,9 @@ from pytest_k8sha.experiments.calls.agent import iptables
 MARK = 0x6B38
 """The mark of the proxy's own connections, which the rules skip."""
 
+NODE = "node"
+"""In place of a pod's UID: the network namespace of the node itself."""
+
 _LIBC = ctypes.CDLL(None, use_errno=True)
 _CLONE_NEWNET = 0x40000000
 _PIDFD_OPEN = 434
@@ -27,7 +31,8 @@ _ORIGINAL_DST = 80
 """The socket option SO_ORIGINAL_DST."""
 _ESTABLISHED = "01"
 _LISTEN = "0A"
-_TABLES = ("nat", "filter")
+_HOOKS = {"nat": "OUTPUT", "filter": "OUTPUT", "raw": "PREROUTING", "mangle": "POSTROUTING"}
+"""The built-in chain of each table from which the agent's chain is called."""
 
 Address = tuple[str, int]
 
@@ -58,6 +63,17 @@ def _processes() -> Iterator[tuple[Path, str, int]]:
             )
 
 
+def _sandbox(uid: str) -> Path:
+    """Returns the /proc folder of a pod's first process, which lives as long as the pod's network namespace."""
+    node = (iptables.INIT / "ns/net").stat().st_ino
+    folders = [
+        folder for folder, cgroups, inode in _processes() if uid in cgroups and inode != node
+    ]
+    if not folders:
+        raise LookupError(uid)
+    return min(folders, key=lambda folder: int(folder.name))
+
+
 class Network:
     """The network namespace of one pod, as seen from its node.
 
@@ -65,26 +81,19 @@ class Network:
     """
 
     def __init__(self, uid: str, chain: str) -> None:
-        node = Path("/proc/1/ns/net").stat().st_ino
-        processes = [
-            (folder, inode)
-            for folder, cgroups, inode in _processes()
-            if uid in cgroups and inode != node
-        ]
-        if not processes:
-            raise LookupError(uid)
-
-        # The lowest process id is taken for the pod's sandbox, which lives as long as the pod.
-        sandbox, self._inode = min(processes, key=lambda process: int(process[0].name))
-        self._namespace = os.open(sandbox / "ns/net", os.O_RDONLY)
+        process = iptables.INIT if uid == NODE else _sandbox(uid)
+        self._namespace = (process / "ns/net").open("rb")
+        self.inode = os.fstat(self._namespace.fileno()).st_ino
+        # On a node, marks have a meaning to kube-proxy and the network plugin.
+        self._mark = 0 if uid == NODE else MARK
         self._chain = chain
-        self._hooked: set[int] = set()
+        self._hooked: set[tuple[int, str]] = set()
 
     @contextmanager
     def entered(self) -> Iterator[None]:
         """Moves the calling thread into the namespace. The sockets that it creates stay there."""
         with Path("/proc/thread-self/ns/net").open("rb") as original:
-            _checked(_LIBC.setns(self._namespace, _CLONE_NEWNET))
+            _checked(_LIBC.setns(self._namespace.fileno(), _CLONE_NEWNET))
             try:
                 yield
             finally:
@@ -96,7 +105,7 @@ class Network:
         with self.entered():
             # asyncio sets TCP_NODELAY only if the protocol is named.
             created = socket.socket(family, proto=socket.IPPROTO_TCP)
-        created.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, MARK)
+        created.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, self._mark)
         created.setblocking(False)  # noqa: FBT003 - takes no keyword
         return created
 
@@ -107,18 +116,25 @@ class Network:
 
     def set_rules(self, version: int, nat: list[str], filters: list[str]) -> None:
         """Replaces the rules for the TCP packets that the pod sends."""
+        skip_own = f"-m mark --mark {MARK} -j RETURN"
+        tables = {
+            table: [f"-p tcp {rule}" for rule in (skip_own, *rules)]
+            for table, rules in (("nat", nat), ("filter", filters))
+        }
+        self.set_chains(version, tables)
+
+    def set_chains(self, version: int, tables: dict[str, list[str]], *, last: bool = False) -> None:
+        """Replaces the agent's chain in each of the tables. It comes before all other rules, unless it is ``last``."""
         lines = []
-        for table, rules in zip(_TABLES, (nat, filters), strict=True):
+        for table, rules in tables.items():
             lines += [f"*{table}", f":{self._chain} - [0:0]"]
-            lines += [] if version in self._hooked else [f"-I OUTPUT -j {self._chain}"]
-            lines += [
-                f"-A {self._chain} -p tcp {rule}"
-                for rule in (f"-m mark --mark {MARK} -j RETURN", *rules)
-            ]
+            if (version, table) not in self._hooked:
+                lines.append(f"{'-A' if last else '-I'} {_HOOKS[table]} -j {self._chain}")
+            lines += [f"-A {self._chain} {rule}" for rule in rules]
             lines.append("COMMIT")
 
         self._iptables(version, "-restore", "--noflush", text="\n".join([*lines, ""]))
-        self._hooked.add(version)
+        self._hooked.update((version, table) for table in tables)
 
     def packet_counts(self, version: int) -> list[int]:
         """Returns how many packets each of the ``filters`` of `set_rules` has matched."""
@@ -127,17 +143,16 @@ class Network:
         return iptables.packet_counts(listing)[1:]
 
     def remove_rules(self) -> None:
-        for version in self._hooked or (4, 6):
-            for table in _TABLES:
-                lines = [
-                    f"*{table}",
-                    f"-D OUTPUT -j {self._chain}",
-                    f"-F {self._chain}",
-                    f"-X {self._chain}",
-                    "COMMIT",
-                ]
-                with suppress(OSError):  # there are none
-                    self._iptables(version, "-restore", "--noflush", text="\n".join([*lines, ""]))
+        for version, table in self._hooked or itertools.product((4, 6), _HOOKS):
+            lines = [
+                f"*{table}",
+                f"-D {_HOOKS[table]} -j {self._chain}",
+                f"-F {self._chain}",
+                f"-X {self._chain}",
+                "COMMIT",
+            ]
+            with suppress(OSError):  # there are none
+                self._iptables(version, "-restore", "--noflush", text="\n".join([*lines, ""]))
 
     def open_connections(self) -> list[OpenConnection]:
         """Returns the connections that the pod has opened to other addresses."""
@@ -184,7 +199,7 @@ class Network:
         return [
             folder
             for folder, _, inode in _processes()
-            if inode == self._inode and int(folder.name) != os.getpid()
+            if inode == self.inode and int(folder.name) != os.getpid()
         ]
 
 

@@ -1,1 +1,1 @@
-"""Partitions, delays and packet loss. Read `other_side` first."""
+"""Partitions, delays and packet loss. Read `engine` first: it finds the `sides`, sets `rules` and runs the `meter`."""

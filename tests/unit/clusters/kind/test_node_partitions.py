@@ -28,6 +28,6 @@ def test_a_node_loses_the_address_that_its_kubelet_uses(
         return SimpleNamespace(code=0, stdout="" if stdin else "fc00::2 6443\n172.18.0.2 6443\n")
 
     Partitions(cast(Any, SimpleNamespace(execute=execute))).partition("worker", pod, [address])
-    rules = "".join(applied)
+    rules = "".join(text.partition("*mangle")[0] for text in applied)
     assert rules.count(f"-d {address.ip}") == 1
-    assert ("-d fc00::2 -p tcp --dport 6443 -j DROP" in rules) == blocks_ipv6
+    assert ("-d fc00::2/128 -p tcp --dport 6443 -j DROP" in rules) == blocks_ipv6
