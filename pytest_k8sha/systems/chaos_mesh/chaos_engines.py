@@ -31,9 +31,9 @@ def _partitioner(cluster: ConnectedCluster) -> Partitioner | None:
 
 
 def _kill(cluster: ConnectedCluster, pod: Object, container: str) -> None:
-    from pytest_k8sha.experiments.faults.chaos_mesh.single_fault import SingleFault
+    from pytest_k8sha.experiments.faults.chaos_mesh.pod_fault import PodFault
 
-    fault = SingleFault(
+    fault = PodFault(
         cluster, pod, "PodChaos", {"action": "container-kill", "containerNames": [container]}
     )
     try:

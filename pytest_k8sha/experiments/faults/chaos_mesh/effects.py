@@ -11,8 +11,7 @@ from pytest_k8sha.core.kubernetes import go_durations, pod_resources
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.kubernetes.objects import labels_of
 from pytest_k8sha.core.kubernetes.selectors import selects
-from pytest_k8sha.experiments.faults.chaos_mesh import value_formats
-from pytest_k8sha.experiments.faults.effects import connectivity
+from pytest_k8sha.experiments.faults.chaos_mesh import network_effects, value_formats
 from pytest_k8sha.experiments.faults.effects.before_after import Command, Commands, Proxied, port_of
 from pytest_k8sha.experiments.faults.effects.clock_skew import MIN_OFFSET, Clocks
 from pytest_k8sha.experiments.faults.effects.meters import (
@@ -61,13 +60,15 @@ def meter(
             return Unready(cluster, pods)
         case "NetworkChaos", _ if part.silences:
             return Proxied(cluster, pods, "falls silent")
-        case "NetworkChaos", "partition":
-            blocked = connectivity.between(pods, far)
-            if not blocked:
-                return None
-            return connectivity.Paths(cluster, blocked)
-        case "NetworkChaos", "delay" if not spec.get("target") and not spec.get("externalTargets"):
-            return _slower(cluster, pods, (spec.get("delay") or {}).get("latency", ""))
+        case "NetworkChaos", "delay" if not part.aimed:
+            # Requests through the API server need no privileged pod, but show only a long delay.
+            slower = _slower(cluster, pods, (spec.get("delay") or {}).get("latency", ""))
+            has_ports = all(map(port_of, pods))
+            return (
+                slower if slower and has_ports else network_effects.meter(cluster, part, pods, far)
+            )
+        case "NetworkChaos", _:
+            return network_effects.meter(cluster, part, pods, far)
         case "HTTPChaos", _:
             return _http(cluster, spec, pods)
         case "TimeChaos", _:

@@ -46,6 +46,7 @@ from pytest_k8sha.experiments.faults.effects.meters import (
     name_of,
 )
 from pytest_k8sha.experiments.faults.engine import Candidates, Observation, Plan, Target
+from pytest_k8sha.experiments.faults.network.meter import NetworkMeter
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
@@ -283,7 +284,16 @@ class ChaosMesh:
         ready = Observation(holds=True, seen=f"{len(relevant)} pods of the workloads are ready")
         if not self._recovered:
             return ready
-        return Observation.all_of([ready, *self._ended()])
+
+        observation = Observation.all_of([ready, *self._ended()])
+        if observation.holds:
+            self._stop_meters()
+        return observation
+
+    def _stop_meters(self) -> None:
+        for meter, _ in self._lasting:
+            if isinstance(meter, NetworkMeter):
+                meter.stop()
 
     def _ended(self) -> Iterator[Observation]:
         """Yields, for each pod of each persistent fault, whether it is back at its baseline. A replaced pod is
@@ -306,10 +316,13 @@ class ChaosMesh:
 
     def inject(self, plan: Plan) -> None:
         """Records the baseline, then creates the object with its targets pinned by name."""
-        mesh = MeshObject.of(plan.order)
-        self._active_meter = self._meters(mesh)
+        self._active_meter = self._meters(MeshObject.of(plan.order))
         self._active_meter.before()
+        self.create(plan)
 
+    def create(self, plan: Plan) -> None:
+        """Journals and creates the object. Unlike `inject`, it leaves the measurement to the caller."""
+        mesh = MeshObject.of(plan.order)
         targets = {number: selected for number, (_, selected) in enumerate(self._selected)}
         manifest = mesh.bounded().pinned(targets, self._peers).object
         name = nonce(mesh.order.name[:40].rstrip("-."))
@@ -332,12 +345,10 @@ class ChaosMesh:
 
     def observe(self, plan: Plan) -> Observation:
         """Whether the controller reports the fault as injected **and** its effect is measured."""
-        mesh = MeshObject.of(plan.order)
         if self._created is None or self._active_meter is None:
             return effect_unknown("nothing was created")
 
-        kind, namespace, name, _ = self._created
-        problem = self._problem_in_status(mesh, kind, namespace, name)
+        problem = self.problem_in_status(plan)
         if problem:
             return effect_absent(problem)
 
@@ -348,8 +359,13 @@ class ChaosMesh:
                 return effect_absent(replaced)
         return observation
 
-    def _problem_in_status(self, mesh: MeshObject, kind: str, namespace: str, name: str) -> str:
+    def problem_in_status(self, plan: Plan) -> str:
         """Explains why, according to the created object, the planned fault is not in effect. Empty if it may be."""
+        if self._created is None:
+            return "nothing was created"
+
+        mesh = MeshObject.of(plan.order)
+        kind, namespace, name, _ = self._created
         obj = self._cluster.resource(API_VERSION, kind).find(name, namespace)
         if obj is None:
             return f"{kind} {namespace}/{name} no longer exists"
@@ -364,7 +380,7 @@ class ChaosMesh:
         if not status.injected:
             reason = f"not injected: {status.describe(self._events(kind, namespace, name))}"
             health = install.find(self._cluster).health
-            return f"{reason}; {health}" if health else reason
+            return "; ".join(filter(None, [reason, health, _kernel_hint(mesh.parts[0])]))
 
         peers = {name_of(pod) for selected in self._peers.values() for pod in selected}
         unexpected = set(status.pods) - self._target_names() - peers
@@ -402,6 +418,7 @@ class ChaosMesh:
     def recover(self, plan: Plan) -> str:  # noqa: ARG002 - part of the Protocol
         """Deletes the object, and escalates if that does not end the fault. Returns the steps. Idempotent."""
         if self._created is None:
+            self._stop_meters()
             return ""
 
         steps = RecoverySteps()
@@ -505,6 +522,7 @@ class ChaosMesh:
             if is_injected:
                 return ""
             reason = f"{child_kind} {child_name} is not injected: {status.describe()}"
+            reason = "; ".join(filter(None, [reason, _kernel_hint(part)]))
         return reason
 
     def _is_child_of(self, part: EmbeddedExperiment, child_name: str) -> bool:
@@ -541,6 +559,16 @@ def await_observation(observe: Callable[[], Observation], goal: str, timeout: fl
         timeout=timeout,
         accept=lambda o: o.holds is True,
         describe=lambda o: o.seen,
+    )
+
+
+def _kernel_hint(part: EmbeddedExperiment) -> str:
+    """Names a frequent cause for which a network fault is not injected."""
+    if part.kind != "NetworkChaos" or part.action in {"partition", "bandwidth"}:
+        return ""
+    return (
+        "Chaos Mesh needs netem (sch_netem) in the kernel of the nodes; cluster.delayed, cluster.packets_lost and "
+        "the actions delay and loss of a K8shaExperiment do not"
     )
 
 

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.errors import Inconclusive, WaitTimeout
 from pytest_k8sha.core.kubernetes.pod_status import container_statuses
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.experiments.faults.chaos_mesh.single_fault import SingleFault
+from pytest_k8sha.experiments.faults.chaos_mesh.pod_fault import PodFault
 from pytest_k8sha.experiments.faults.effects.reachability import Reachability
 
 if TYPE_CHECKING:
@@ -51,12 +51,13 @@ def external_targets(addresses: Sequence[Address], service_ips: Collection[str])
 
 
 class MeshPartitioner:
-    """Implements `pytest_k8sha.experiments.faults.engines.partition.Partitioner`."""
+    """Implements `pytest_k8sha.experiments.faults.engine.Partitioner`."""
 
     def __init__(self, cluster: ConnectedCluster) -> None:
         self._cluster = cluster
-        self._faults: dict[str, SingleFault] = {}
-        self._probes: dict[str, Reachability] = {}
+        self._faults: dict[str, list[PodFault]] = {}
+        """A pod gets a further one when the other side has new addresses."""
+        self._reachability = Reachability(cluster)
         self._verified: set[str] = set()
         """The UIDs of the pods whose partition was in effect at the last measurement."""
 
@@ -69,9 +70,8 @@ class MeshPartitioner:
             "externalTargets": targets,
             "duration": MAX_DURATION,
         }
-        fault = self._faults[pod["metadata"]["uid"]] = SingleFault(
-            self._cluster, pod, "NetworkChaos", spec
-        )
+        fault = PodFault(self._cluster, pod, "NetworkChaos", spec)
+        self._faults.setdefault(pod["metadata"]["uid"], []).append(fault)
         fault.inject()
 
     def reaches(self, pod: Object, addresses: Sequence[Address]) -> list[Address]:
@@ -81,15 +81,14 @@ class MeshPartitioner:
         before still counts, as long as the controller reports it: the rules outlive the container.
         """
         uid = pod["metadata"]["uid"]
-        probe = self._probes.setdefault(uid, Reachability(self._cluster, pod))
 
         def measure() -> list[Address] | Inconclusive:
             try:
-                return probe.reaches(addresses)
+                return self._reachability.reaches(pod, addresses)
             except Inconclusive as error:
                 if uid not in self._verified:
                     raise
-                if self._is_stopped(pod) and self._faults[uid].status().holds:
+                if self._is_stopped(pod) and not self._faults[uid][-1].problem():
                     return []
                 return error
 
@@ -114,9 +113,9 @@ class MeshPartitioner:
     def rejoin(self, pod: Object) -> None:
         uid = pod["metadata"]["uid"]
         self._verified.discard(uid)
-        if uid in self._faults:
-            self._faults[uid].recover()
-            del self._faults[uid]
+        for fault in self._faults.get(uid, []):
+            fault.recover()
+        self._faults.pop(uid, None)
 
     def _is_stopped(self, pod: Object) -> bool:
         current = self._cluster.resource("v1", "Pod").get(

@@ -4,17 +4,21 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from functools import partial
+from itertools import product
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.kube.streaming.execute import ExecResult, execute
 from pytest_k8sha.core.errors import Inconclusive, RequestError
 from pytest_k8sha.core.wait import parallel_map
 from pytest_k8sha.experiments.faults.effects.meters import name_of
+from pytest_k8sha.experiments.faults.network.meter import as_round_trips
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.clusters.providers.base import Address
     from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.experiments.faults.network.sides import Host
 
 _PYTHON = "import socket, sys; socket.create_connection((sys.argv[1], int(sys.argv[2])), 2)"
 PROGRAMS = (
@@ -33,6 +37,7 @@ PROGRAMS = (
     ("python3", "-c", _PYTHON, "{host}", "{port}"),
     ("agnhost", "connect", "{address}", "--timeout=2s"),
     ("/agnhost", "connect", "{address}", "--timeout=2s"),
+    ("wget", "-T", "2", "-t", "1", "-O", "/dev/null", "{address}"),
 )
 """Commands that open a TCP connection within two seconds, and tell a refusal from a timeout."""
 
@@ -56,27 +61,36 @@ def answered(result: ExecResult) -> bool | None:
 
 
 class Reachability:
-    """Opens connections from one pod. Any of its containers will do, because they share its network."""
+    """Opens connections from pods. Any container of a pod will do, because they share its network."""
 
-    def __init__(self, cluster: ConnectedCluster, pod: Object) -> None:
+    def __init__(self, cluster: ConnectedCluster) -> None:
         self._cluster = cluster
-        self._pod = pod
-        self._tools = [
-            (container["name"], program)
-            for container in pod["spec"]["containers"]
-            for program in PROGRAMS
-        ]
+        self._working: dict[str, tuple[str, tuple[str, ...]]] = {}
+        """The container and the program that have worked in each pod, which are tried first."""
 
-    def reaches(self, addresses: Sequence[Address]) -> list[Address]:
+    def reaches(self, pod: Object, addresses: Sequence[Address]) -> list[Address]:
         """Returns the addresses that answer. Raises `Inconclusive` if no container has a tool that works."""
-        answers = parallel_map(self._answers, addresses, workers=MAX_PARALLEL)
+        answers = parallel_map(partial(self._answers, pod), addresses, workers=MAX_PARALLEL)
         return [address for address, answer in zip(addresses, answers, strict=True) if answer]
 
-    def _answers(self, address: Address) -> bool:
-        meta = self._pod["metadata"]
+    def round_trips(
+        self, source: Host, addresses: Sequence[Address], *_: float
+    ) -> list[list[float]]:
+        return as_round_trips(addresses, self.reaches(source.pod, addresses))
+
+    def stop(self) -> None:
+        """Does nothing: each command has ended."""
+
+    def _answers(self, pod: Object, address: Address) -> bool:
+        meta = pod["metadata"]
+        tools = list(
+            product([container["name"] for container in pod["spec"]["containers"]], PROGRAMS)
+        )
+        tools.sort(key=lambda tool: tool != self._working.get(meta["uid"]))
+
         errors = []
         values = {"{host}": address.ip, "{port}": str(address.port), "{address}": str(address)}
-        for tool in self._tools:
+        for tool in tools:
             container, program = tool
             command = [values.get(argument, argument) for argument in program]
             try:
@@ -93,11 +107,10 @@ class Reachability:
 
             answer = answered(result)
             if answer is not None:
-                # This tool works, so it is tried first for the next address.
-                self._tools = [tool, *(other for other in self._tools if other != tool)]
+                self._working[meta["uid"]] = tool
                 return answer
             errors.append(f"exit code {result.code}: {result.stderr.strip()[:200]}")
 
-        problem = f"cannot test the connection from {name_of(self._pod)} to {address}: {errors[0]}"
+        problem = f"cannot test the connection from {name_of(pod)} to {address}: {errors[0]}"
         remedy = "allow pods/exec, and run a container that has nc, python3, or bash and timeout in the pod"
         raise Inconclusive(problem, remedy=remedy)

@@ -93,5 +93,25 @@ def test_a_pattern_of_paths_is_asked_by_one_of_them(spec: dict[str, Any], known:
 )
 def test_a_delay_that_is_noise_is_not_measured(late: str, known: bool) -> None:
     """Answers differ by some milliseconds without any fault."""
-    assert measured("NetworkChaos", {"action": "delay", "delay": {"latency": late}}) is known
     assert measured("HTTPChaos", {"port": 80, "delay": late}) is known
+
+
+TARGET = {"target": {"mode": "all", "selector": {}}}
+
+
+@pytest.mark.parametrize(
+    ("spec", "known"),
+    [
+        ({"action": "delay", "delay": {"latency": "5ms"}}, True),
+        ({"action": "delay", "delay": {"latency": "100ms", "jitter": "1s"}, **TARGET}, True),
+        ({"action": "loss", "loss": {"loss": "25", "correlation": "50"}}, True),
+        ({"action": "netem", "loss": {"loss": "25"}, **TARGET}, True),
+        ({"action": "partition", **TARGET}, True),
+        ({"action": "loss", "loss": {"loss": "25"}, "externalTargets": ["db.example"]}, False),
+        ({"action": "bandwidth", "bandwidth": {"rate": "1mbps"}}, False),
+    ],
+)
+def test_delay_and_loss_within_the_cluster_need_no_command(spec, known):
+    far = [pod()] if "target" in spec else []
+    meter = effects.meter(None, EmbeddedExperiment("NetworkChaos", spec), [pod()], far=far)
+    assert (meter is not None) is known

@@ -85,7 +85,7 @@ def test_an_experiment_does_not_count_for_one_whose_name_begins_its_own(
 def test_the_preflight_says_that_nothing_measures_the_effect(
     monkeypatch: pytest.MonkeyPatch, target: bool, measure: bool, is_reported: bool
 ) -> None:
-    """Of a partition towards other pods only a command of the user's can tell: that is said with the remedy before
+    """Of a partition towards an outside host only a command of the user's can tell: that is said with the remedy before
     anything is changed."""
     monkeypatch.setattr(
         engine.install, "usable", lambda *_: SimpleNamespace(daemons=frozenset(["a"]))
@@ -97,7 +97,7 @@ def test_the_preflight_says_that_nothing_measures_the_effect(
         state=SimpleNamespace(made=True),
         resource=lambda _, kind: SimpleNamespace(list=lambda *_: listed[kind]),
     )
-    far = {"target": {"mode": "all", "selector": PARTITION["spec"]["selector"]}} if target else {}
+    far = {"externalTargets": ["db.example"], "direction": "to"} if target else {}
     terms = {"measure": {"command": ["true"], "namespace": "shop", "pod": "a"}} if measure else {}
     wanted = spec_from_manifest(changed(PARTITION, **far), accept=["budget", "outage"], **terms)
     notes = Experiment(cluster, wanted, engine.ChaosMesh(cluster)).preflight().notes

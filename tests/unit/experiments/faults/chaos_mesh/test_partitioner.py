@@ -12,7 +12,6 @@ from pytest_k8sha.clusters.providers.base import Address
 from pytest_k8sha.core.errors import ApiError, Inconclusive
 from pytest_k8sha.experiments.faults.chaos_mesh import partitioner
 from pytest_k8sha.experiments.faults.effects import reachability
-from pytest_k8sha.experiments.faults.engine import Observation
 
 PEER = Address("10.244.0.7", 5432)
 TIMEOUT = ExecResult(124, "", "")
@@ -68,9 +67,11 @@ class Partitioned:
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
         self.result: ExecResult | None = TIMEOUT
         self.state, self.injected = "running", True
-        fault = SimpleNamespace(inject=lambda: None, status=lambda: Observation(self.injected, ""))
+        fault = SimpleNamespace(
+            inject=lambda: None, problem=lambda: "" if self.injected else "not injected"
+        )
         monkeypatch.setattr(reachability, "execute", self.execute)
-        monkeypatch.setattr(partitioner, "SingleFault", lambda *_: fault)
+        monkeypatch.setattr(partitioner, "PodFault", lambda *_: fault)
         monkeypatch.setattr(partitioner, "STATUS_TIMEOUT", 0.0)
         cluster: Any = SimpleNamespace(client=None, resource=lambda *_: self)
         self.pod = {

@@ -1,14 +1,15 @@
-"""Injects one fault into one pod for a built-in engine, which selects the pod and measures the effect itself."""
+"""Lets Chaos Mesh inject the fault of a built-in engine, whose experiment selects the pod and measures the effect."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.errors import Inconclusive, WaitTimeout
+from pytest_k8sha.core.wait import await_no_problem
 from pytest_k8sha.experiments.faults.chaos_mesh.embedded_experiments import API_VERSION
-from pytest_k8sha.experiments.faults.chaos_mesh.engine import ChaosMesh, await_observation
-from pytest_k8sha.experiments.faults.effects.meters import effect_present, name_of
-from pytest_k8sha.experiments.faults.engine import Observation, Plan
+from pytest_k8sha.experiments.faults.chaos_mesh.engine import ChaosMesh
+from pytest_k8sha.experiments.faults.effects.meters import name_of
+from pytest_k8sha.experiments.faults.engine import Plan
 from pytest_k8sha.experiments.faults.manifests import spec_from_manifest
 
 if TYPE_CHECKING:
@@ -19,17 +20,7 @@ INJECTION_TIMEOUT = 45.0
 """Seconds for the controller to report that the fault is injected."""
 
 
-class _MeasuredByCaller:
-    """A meter that always reports the effect, so that only the controller's status decides."""
-
-    def before(self) -> None:
-        """Does nothing."""
-
-    def look(self) -> Observation:
-        return effect_present("the controller reports it as injected")
-
-
-class SingleFault:
+class PodFault:
     """A fault of ``kind`` with this ``spec``, which has no selector. It is journalled and undone like a manifest."""
 
     def __init__(
@@ -48,7 +39,7 @@ class SingleFault:
             },
         }
         self._pod = pod
-        self._engine = ChaosMesh(cluster, meter=_MeasuredByCaller())
+        self._engine = ChaosMesh(cluster)
         self._plan = Plan(spec_from_manifest(manifest), ())
 
     def inject(self) -> None:
@@ -63,15 +54,15 @@ class SingleFault:
         if obstacles:
             raise Inconclusive("; ".join(obstacles))
 
-        self._engine.inject(self._plan)
+        self._engine.create(self._plan)
         try:
-            await_observation(self.status, "the fault is injected", INJECTION_TIMEOUT)
+            await_no_problem(self.problem, goal="the fault is injected", timeout=INJECTION_TIMEOUT)
         except WaitTimeout as error:
             raise Inconclusive(f"{problem}: {error.last}") from error
 
-    def status(self) -> Observation:
-        """Whether the controller reports the fault as injected. Its effect must be measured separately."""
-        return self._engine.observe(self._plan)
+    def problem(self) -> str:
+        """Returns why the controller does not report the fault as injected; empty if it does."""
+        return self._engine.problem_in_status(self._plan)
 
     def recover(self) -> None:
         """Undoes the fault. Idempotent, and safe after `inject` has failed."""
