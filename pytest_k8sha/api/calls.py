@@ -8,10 +8,9 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.api.running_test import RunningTest, never_skipped
 from pytest_k8sha.core.model import Impact
-from pytest_k8sha.experiments.calls.engine import require_effect
+from pytest_k8sha.experiments.calls.engine import experiment_of, require_effect
 from pytest_k8sha.experiments.calls.fault import CallFault
 from pytest_k8sha.experiments.calls.proxy import Proxy
-from pytest_k8sha.experiments.probes.fault_events import announced
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
@@ -42,14 +41,9 @@ def broken(
     faults = list(map(CallFault.parse, lines))
     proxy = proxy_of(test, cluster, "break_calls", [namespace])
     since = len(proxy.calls())
-    with (
-        never_skipped("break_calls"),
-        announced(cluster.name, " and ".join(lines)) as event,
-        proxy.injected(faults),
-    ):
-        event.injected()
+    experiment = experiment_of(cluster, proxy, faults)
+    with never_skipped("break_calls"), experiment.announced(" and ".join(lines), is_block=False):
         yield
-        event.before_undo()
 
     require_effect(faults, proxy.calls(since))
 

@@ -14,6 +14,8 @@ from pytest_k8sha.experiments.calls.application import Application, is_same_name
 from pytest_k8sha.experiments.calls.proxy import Proxy
 from pytest_k8sha.experiments.faults import preflight
 from pytest_k8sha.experiments.faults.engine import Candidates, Observation, Plan, Target
+from pytest_k8sha.experiments.faults.experiment import Experiment
+from pytest_k8sha.experiments.faults.spec import experiment_spec
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
@@ -139,6 +141,7 @@ class CallsEngine:
         self._proxy = Proxy(self._cluster, foreign=True)  # the preflight check has decided that
         self._undo.callback(self._proxy.stop)
         self._proxy.add_namespaces(target.namespace for target in plan.targets)
+        self._proxy.callers([plan.order.spec.call_fault])
         self._undo.enter_context(self._proxy.injected([plan.order.spec.call_fault]))
 
     def observe(self, plan: Plan) -> Observation:
@@ -150,3 +153,42 @@ class CallsEngine:
 
     def recover(self, plan: Plan) -> None:  # noqa: ARG002 - part of the Protocol
         self._undo.close()
+
+
+class _TestCallsEngine(CallsEngine):
+    """Injects faults with the proxy of a test, which outlives them. The calls come only from the block of the
+    experiment, so the test decides what is steady, and checks the effect after the block."""
+
+    def __init__(
+        self, cluster: ConnectedCluster, proxy: Proxy, faults: Sequence[CallFault]
+    ) -> None:
+        super().__init__(cluster)
+        self._proxy = proxy
+        self._faults = faults
+
+    def resolve(self, order: ExperimentSpec) -> Candidates:  # noqa: ARG002 - it has only the first fault
+        targets = set(map(preflight.pod_target, self._proxy.callers(self._faults)))
+        return Candidates(tuple(targets), len(targets), "calling pods")
+
+    def steady(self, order: ExperimentSpec) -> Observation:  # noqa: ARG002 - part of the Protocol
+        return Observation(holds=True, seen="the test checks its own workloads")
+
+    def inject(self, plan: Plan) -> None:  # noqa: ARG002 - part of the Protocol
+        self._undo.enter_context(self._proxy.injected(self._faults))
+
+    def observe(self, plan: Plan) -> Observation:
+        self._proxy.sync()
+        return Observation(holds=True, seen=f"the proxy intercepts the calls of {plan.names}")
+
+
+def experiment_of(
+    cluster: ConnectedCluster, proxy: Proxy, faults: Sequence[CallFault]
+) -> Experiment:
+    """Returns an experiment that keeps faults of a test in effect."""
+    first = faults[0]
+    calls = {"namespace": "", "from": first.dependency.caller, "to": first.dependency.target}
+    latency = first.value if first.action == "delay" else None
+    spec = experiment_spec(
+        "break-calls", first.action, calls=calls, latency=latency, blastRadius="100%"
+    )
+    return Experiment(cluster, spec, _TestCallsEngine(cluster, proxy, faults))

@@ -9,9 +9,7 @@ from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.dependencies.edges import Edge, Need
-from pytest_k8sha.clusters.faults import InjectedFault
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, UsageError
-from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.experiments.calls.agents import Agents
 from pytest_k8sha.experiments.calls.application import Application, Component, ips_of
 from pytest_k8sha.experiments.calls.fault import Call, CallFault, Dependency
@@ -83,21 +81,28 @@ class Proxy:
         with self._changed(self._observers, [close]):
             yield
 
-    @contextmanager
-    def injected(self, faults: Sequence[CallFault]) -> Iterator[None]:
-        """Keeps the faults in effect during the block.
+    def callers(self, faults: Sequence[CallFault]) -> list[Object]:
+        """Returns the pods that the faults apply to, and starts their agents.
 
-        Raises `UsageError` for an unknown caller or target, and `Inconclusive` if a caller's pod is not found.
+        Raises `UsageError` for an unknown caller or target.
         """
+        callers = []
         with self._lock:
             self._refresh(faults)
             for fault in faults:
-                self._agents.start(
-                    {pod["spec"]["nodeName"] for _, pod in self._pods(fault.dependency.caller)}
-                )
+                pods = [pod for _, pod in self._pods(fault.dependency.caller)]
+                self._agents.start({pod["spec"]["nodeName"] for pod in pods})
                 self.application.require(*fault.dependency)
-            self._injections.update(faults)
+                callers += pods
+        return callers
 
+    @contextmanager
+    def injected(self, faults: Sequence[CallFault]) -> Iterator[None]:
+        """Keeps the faults of an experiment in effect during the block. Call `callers` first.
+
+        Raises `Inconclusive` if a caller's pod is not found.
+        """
+        self._injections.update(faults)
         with self._changed(self._faults, faults):
             for fault in faults:
                 callers = [pod for _, pod in self._pods(fault.dependency.caller)]
@@ -105,9 +110,6 @@ class Proxy:
                     raise Inconclusive(
                         f"the proxy finds no process of {fault.dependency.caller} on its nodes"
                     )
-                self._cluster.injected_faults.append(
-                    InjectedFault(list(map(ObjectRef.of, callers)))
-                )
             yield
 
     @contextmanager

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, nullcontext
 from dataclasses import dataclass, field
 from functools import cache
 from typing import TYPE_CHECKING
@@ -12,6 +12,7 @@ from pytest_k8sha.clusters.verbs.timeouts import READY_TIMEOUT
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.experiments.calls.engine import experiment_of
 from pytest_k8sha.experiments.calls.invariants import Invariants
 from pytest_k8sha.experiments.calls.runs import Faults, NotReady, Run
 from pytest_k8sha.experiments.faults.faults import pod_fault
@@ -143,7 +144,10 @@ class ProxiedTest:
     def _run_test(self, faults: Faults) -> Run:
         """Runs the test once with these faults, and returns its result and its calls."""
         proxy = self.proxy
-        with proxy.injected(faults):
+        if not faults:
+            proxy.sync()  # as an injection does
+
+        with experiment_of(self.cluster, proxy, faults).running() if faults else nullcontext():
             earlier = proxy.calls(self._reported)
             since = len(proxy.calls())
             is_unready = len(faults) == 1 and self._fails_probes(faults[0], since)
