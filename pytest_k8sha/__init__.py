@@ -57,10 +57,10 @@ if TYPE_CHECKING:
     from pytest_k8sha.experiments.probes.api import apiread as apiread
     from pytest_k8sha.experiments.probes.api import apiwrite as apiwrite
     from pytest_k8sha.experiments.probes.availability import Probe as Probe
-    from pytest_k8sha.experiments.probes.enforced_probe import availability as availability
     from pytest_k8sha.experiments.probes.interval import Interval as Interval
     from pytest_k8sha.experiments.probes.pod_target import inside as inside
     from pytest_k8sha.experiments.probes.target import Target as Target
+    from pytest_k8sha.experiments.traffic.enforced_probe import availability as availability
     from pytest_k8sha.experiments.traffic.users import TrafficStats as TrafficStats
     from pytest_k8sha.experiments.writes.data_loss.ledger import Ledger as Ledger
     from pytest_k8sha.experiments.writes.data_loss.stores import ConfigMapStore as ConfigMapStore

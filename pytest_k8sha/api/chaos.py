@@ -15,12 +15,13 @@ from pytest_k8sha.experiments.faults.blocks.experiment_scope import ExperimentSc
 from pytest_k8sha.experiments.faults.experiment import require_ceiling
 from pytest_k8sha.experiments.faults.namespaces import target_namespaces
 from pytest_k8sha.experiments.faults.preflight import NoTargets
-from pytest_k8sha.experiments.faults.runner import Trial, compared, control
+from pytest_k8sha.experiments.faults.runner import ExperimentRunner, compared, control
 from pytest_k8sha.experiments.faults.spec import ExperimentSpec, OpenEndedSpec
 from pytest_k8sha.experiments.faults.variables import filled_texts
 from pytest_k8sha.experiments.probes.availability import Probe
-from pytest_k8sha.experiments.probes.fault_events import announced, observers
+from pytest_k8sha.experiments.probes.fault_events import observers
 from pytest_k8sha.experiments.probes.objective import Objective
+from pytest_k8sha.experiments.traffic.driver import FaultFollower
 from pytest_k8sha.experiments.traffic.users import TrafficStats
 
 if TYPE_CHECKING:
@@ -35,7 +36,8 @@ Source = str | Path | ExperimentSpec
 
 def chaos_on(cluster: ConnectedCluster, test: RunningTest) -> Chaos:
     """Returns what runs the experiments of the running test on one cluster."""
-    chaos: Chaos = test.chaos.by_cluster.setdefault(cluster.name, Chaos(cluster, test))
+    key = (cluster.name, cluster.bound_namespace)
+    chaos: Chaos = test.chaos.by_cluster.setdefault(key, Chaos(cluster, test))
     return chaos
 
 
@@ -47,8 +49,8 @@ def resolve_path(folders: Sequence[Path], name: str | Path) -> Path:
 
 def running_probes() -> list[Probe]:
     """Returns the probes of the running traffic, and those that the test has started itself."""
-    probes = [getattr(observer, "probe", None) for observer in observers()]
-    return [probe for probe in probes if isinstance(probe, Probe)]
+    followers = [observer for observer in observers() if isinstance(observer, FaultFollower)]
+    return [probe for follower in followers for probe in follower.driver.probes]
 
 
 class Chaos:
@@ -97,7 +99,9 @@ class Chaos:
         self._test = test
         self._state = test.chaos
         self._judge = test.judge
-        self._trial = Trial(cluster, wanted.orders, wanted.abort, engines=test.chaos.engines)
+        self._runner = ExperimentRunner(
+            cluster, wanted.orders, wanted.abort, engines=test.chaos.engines
+        )
 
     @property
     def objective(self) -> str | None:
@@ -107,7 +111,7 @@ class Chaos:
     @property
     def reports(self) -> list[Report]:
         """The reports of the experiments that have run."""
-        return self._trial.reports
+        return self._runner.reports
 
     def run(
         self,
@@ -188,20 +192,10 @@ class Chaos:
         # If the engine ended the fault meanwhile, that would look like a recovery.
         open_ended = OpenEndedSpec.model_construct(**dict(experiment))
 
-        with (
-            announced(self.cluster.name, f"{experiment.name}: {experiment.title}") as event,
-            self._trial.running(open_ended, probe, self._judge, event.fault) as live,
-        ):
+        with self._runner.running(open_ended, probe, self._judge, is_block=is_block) as live:
             self._state.injected.add(experiment.name)
-
-            event.lasts = live.lasts
-            event.is_block = is_block
-            began, _ = live.report.injected
-            event.injected(began)
             self._say(f"the experiment {experiment.name} has hit {listed(live.report.targets)}")
-
             yield live
-            event.before_undo()
 
     @contextmanager
     def _never_skipped(self) -> Iterator[None]:
@@ -210,7 +204,7 @@ class Chaos:
         try:
             yield
         except NoTargets as error:
-            if not any(map(target_namespaces, self._trial.orders)):
+            if not any(map(target_namespaces, self._runner.orders)):
                 raise
             remedy = (
                 "apply the workload first, and check the selector; "
@@ -230,17 +224,17 @@ class Chaos:
     ) -> Iterator[Probe | None]:
         """Yields the probe for the abort condition. One that the test has passed is judged after the block; running
         traffic judges itself."""
-        self._trial.orders = experiments
+        self._runner.orders = experiments
         probe = own_probe or self._running_probe()
         self._validate_probe(probe)
 
         baseline = None
         if self._state.compare and probe:
-            baseline = control(probe, self._trial.control_seconds, self._judge)
+            baseline = control(probe, self._runner.control_seconds, self._judge)
         if self._test.attempt and (own_probe or baseline):
             self._test.attempt.judged = True  # both give findings, and raise nothing
 
-        with self._trial.judging(own_probe, self._judge):
+        with self._runner.judging(own_probe, self._judge):
             yield probe
 
         if probe and baseline:
@@ -286,6 +280,7 @@ class Chaos:
         self, sources: Sequence[Source], namespace: str, variables: Mapping[str, object]
     ) -> list[ExperimentSpec]:
         """Returns the given experiments, or else those of the marker, in the namespaces in which they will run."""
+        namespace = namespace or self.cluster.bound_namespace
         may_stay = self._state.has_fixture and not sources and not namespace
         sources = sources or self.requested.paths or self.requested.orders
         if not sources:
@@ -302,7 +297,7 @@ class Chaos:
         loaded = {path: files.load_for_test({path: text}) for path, text in texts.items()}
 
         used = self._test.ready_namespaces(self.cluster)
-        scope = ExperimentScope.of(self.cluster, self._trial.engines, used)
+        scope = ExperimentScope.of(self.cluster, self._runner.engines, used)
 
         experiments = []
         for source in sources:

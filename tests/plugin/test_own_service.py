@@ -56,7 +56,7 @@ def url():
         server.shutdown()
 
 def test_a_sender_that_dies(cluster, url, monkeypatch):
-    monkeypatch.setattr("pytest_k8sha.experiments.traffic.traffic.RECOVERY", 0.1)
+    monkeypatch.setattr("pytest_k8sha.experiments.traffic.block.RECOVERY", 0.1)
     before = psutil.Process().children()
     with pytest.raises(Inconclusive, match="process died"), cluster.traffic(url) as users:
         (sender,) = set(psutil.Process().children()) - set(before)

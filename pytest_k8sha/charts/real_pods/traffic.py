@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from contextlib import ExitStack
 from dataclasses import dataclass
-from itertools import pairwise
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.charts.real_pods import request_failures, service_requests
@@ -14,17 +12,18 @@ from pytest_k8sha.charts.real_pods.timeline import Timeline
 from pytest_k8sha.clusters.verbs.port_forward import HOST
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError, NotEvaluated
-from pytest_k8sha.core.wait import wait_at_most
-from pytest_k8sha.experiments.probes.availability import SETTLE, Probe, availability
-from pytest_k8sha.experiments.probes.recovery_watch import PROPAGATION
-from pytest_k8sha.experiments.probes.sample import RequestOutcome, Sample, completed
+from pytest_k8sha.experiments.probes.availability import Probe, availability
+from pytest_k8sha.experiments.probes.windows import blind
+from pytest_k8sha.experiments.traffic.driver import PROPAGATION, RECOVERY, TrafficDriver
 from pytest_k8sha.experiments.traffic.service_route import ServiceRoute
-from pytest_k8sha.experiments.traffic.traffic import RECOVERY
 
 if TYPE_CHECKING:
+    from contextlib import ExitStack
+
     from pytest_k8sha.charts.steps import ReleaseStep
     from pytest_k8sha.core.kubernetes.object_keys import Key
     from pytest_k8sha.core.kubernetes.objects import Object
+    from pytest_k8sha.experiments.probes.outage import Outage
     from pytest_k8sha.systems.helm.releases.runner import ReleaseRunner
 
 RATE = 20
@@ -41,11 +40,6 @@ class _Sender:
     route: ServiceRoute
     probe: Probe
 
-    def answers(self, since: float) -> bool:
-        """Whether a second's worth of requests in a row, all sent after ``since``, have succeeded."""
-        latest = completed(self.probe.samples(), first=0)[-RATE:]
-        return len(latest) == RATE and all(sample.ok and sample.sent >= since for sample in latest)
-
 
 class ReleaseTraffic:
     """The traffic of one step. ``stack`` ends it, and removes what it has created.
@@ -59,11 +53,10 @@ class ReleaseTraffic:
         self._answered = answered
         self._runner = runner
         self._cluster = runner.cluster
-        self._stack = stack.enter_context(ExitStack())
+        self._traffic = stack.enter_context(TrafficDriver())
         self._timeline = Timeline(self._cluster.resource("v1", "Pod"), runner.namespace)
         self._senders: list[_Sender] = []
         self._unmeasured: list[Requests] = []
-        self._began = 0.0
 
     def start(self) -> None:
         """Returns when each Service answers steadily, or is skipped."""
@@ -78,15 +71,18 @@ class ReleaseTraffic:
             except K8shaError as error:
                 self._unmeasured.append(Requests(key, why_skipped=error.problem))
 
-        for sender in self._await_answers(0.0, SETTLE):
-            self._skip(
-                sender,
-                f"port {sender.request.port} does not answer beforehand, from outside the cluster",
-            )
+        silent = self._traffic.await_start()
+        for sender in list(self._senders):
+            if sender.probe in silent:
+                port = sender.request.port
+                self._skip(
+                    sender, f"port {port} does not answer beforehand, from outside the cluster"
+                )
 
         if self._senders:
-            self._stack.enter_context(self._timeline.recording())
-        self._began = clock.now()
+            self._traffic.enter_context(self._timeline.recording())
+        for sender in self._senders:
+            sender.probe.count_from(clock.now())
 
     def finish(self, step: ReleaseStep) -> list[Requests]:
         """Waits until each Service answers again, and returns the counts."""
@@ -98,18 +94,15 @@ class ReleaseTraffic:
         # The nodes learn late that the last pod has gone.
         deletions = [times.deleted for times in self._timeline.pods if times.deleted < clock.now()]
         settled = max(deletions, default=clock.now()) + PROPAGATION
-        silent = self._await_answers(max(settled, clock.now()), RECOVERY)
+        silent = self._traffic.await_steady(RECOVERY, since=max(settled, clock.now()))
+        self._traffic.halt()
+        self._traffic.close()
 
-        ended = clock.now()
+        counts = []
         for sender in self._senders:
-            sender.probe.halt()
-            if sender not in silent:
+            if sender.probe not in silent:
                 self._answered[sender.service] = sender.request
-        self._stack.close()
-
-        counts = [
-            self._count(each, step, ended, is_silent=each in silent) for each in self._senders
-        ]
+            counts.append(self._count(sender, step, is_silent=sender.probe in silent))
         return [*counts, *self._unmeasured]
 
     def _open(self, key: Key, service: Object, pods: list[Object]) -> _Sender:
@@ -124,7 +117,7 @@ class ReleaseTraffic:
         ports = [{**entry, "nodePort": None} for entry in service["spec"]["ports"]]
         internal = {**service, "spec": {**service["spec"], "ports": ports}, "status": {}}
         route = ServiceRoute(self._cluster, internal, request.port)
-        host, port = self._stack.enter_context(route.opened(tunnel=False))
+        host, port = self._traffic.enter_context(route.opened(tunnel=False))
         if host == HOST and request.scheme == "tcp":
             raise NotEvaluated(
                 "it has no HTTP probe, and the tunnel to the nodes accepts every connection"
@@ -133,38 +126,17 @@ class ReleaseTraffic:
         target = request.target(host, port)
         journal = self._cluster.guard.journal
         probe = availability(target, rate=RATE, timeout=TIMEOUT, settle=0, journal=journal)
-        self._stack.enter_context(probe)
-        probe.began = 0.0  # `completed` needs the samples from the first one
-        return _Sender(key, request, route, probe)
+        return _Sender(key, request, route, self._traffic.add_probe(probe))
 
     def _skip(self, sender: _Sender, reason: str) -> None:
         sender.probe.halt()
         self._senders.remove(sender)
         self._unmeasured.append(Requests(sender.service, why_skipped=reason))
 
-    def _await_answers(self, since: float, timeout: float) -> list[_Sender]:
-        """Returns the senders whose Services do not answer in time."""
-        silent = list(self._senders)
-
-        def all_answer() -> bool:
-            silent[:] = [sender for sender in silent if not sender.answers(since)]
-            return not silent
-
-        wait_at_most(
-            all_answer, goal="each Service answers", timeout=timeout, interval=0.2, growth=1.0
-        )
-        return silent
-
-    def _count(
-        self, sender: _Sender, step: ReleaseStep, ended: float, *, is_silent: bool
-    ) -> Requests:
+    def _count(self, sender: _Sender, step: ReleaseStep, *, is_silent: bool) -> Requests:
         outage = sender.probe.outage()
-        samples = [sample for sample in outage.samples if self._began <= sample.sent <= ended]
-        sent = [sample for sample in samples if sample.outcome is not RequestOutcome.MISSED]
-        failed = [sample for sample in sent if not sample.ok]
-
         unit = "connections" if sender.request.scheme == "tcp" else "requests"
-        result = Requests(sender.service, len(sent), len(failed), unit)
+        result = Requests(sender.service, outage.sent, outage.failed, unit)
         result.why_incomplete = outage.broken or sender.route.problem or self._timeline.problem
         if result.why_incomplete:
             return result
@@ -173,6 +145,7 @@ class ReleaseTraffic:
             reason = "a changed NetworkPolicy may refuse requests from outside the cluster"
             return Requests(sender.service, why_skipped=reason)
 
+        failed = outage.without_overload.failures
         if is_silent and failed:
             result.reasons = {request_failures.NO_RECOVERY: len(failed)}
         else:
@@ -181,7 +154,7 @@ class ReleaseTraffic:
             )
             result.reasons = Counter(map(rollout.explain, failed))
 
-        result.why_incomplete = _long_pause(sent, self._began, ended)
+        result.why_incomplete = outage.overload or _long_pause(outage)
         return result
 
 
@@ -206,9 +179,7 @@ def _changes_policies(step: ReleaseStep) -> bool:
     return before != after
 
 
-def _long_pause(sent: list[Sample], began: float, ended: float) -> str:
-    times = sorted([began, *(sample.sent for sample in sent), ended])
-    longest = max(later - earlier for earlier, later in pairwise(times))
-    if sent and longest <= _LONGEST_PAUSE:
+def _long_pause(outage: Outage) -> str:
+    if outage.sent and blind(outage.samples, _LONGEST_PAUSE, outage.began) < outage.began:
         return ""
-    return f"this machine sent no request for {longest:.0f} s; remedy: run fewer other programs"
+    return f"this machine sent no request for {_LONGEST_PAUSE:g} s or more; remedy: run fewer other programs"

@@ -78,7 +78,7 @@ def run(
     from pytest_k8sha.experiments.faults import files
     from pytest_k8sha.experiments.faults.abort import Abort, ManualAbort
     from pytest_k8sha.experiments.faults.experiment import NotRecovered
-    from pytest_k8sha.experiments.faults.runner import Trial
+    from pytest_k8sha.experiments.faults.runner import ExperimentRunner
     from pytest_k8sha.experiments.probes.availability import availability
 
     experiments = files.load(paths)
@@ -108,14 +108,14 @@ def run(
             probe = stack.enter_context(probe_of(url, journal=journal)) if url else None
             try:
                 with chaos_view.View(target.name, experiments, probe, manual_abort) as view:
-                    trial = Trial(
+                    runner = ExperimentRunner(
                         target,
                         experiments,
                         abort,
                         manual_abort=manual_abort.look,
                         on_phase=view.tell,
                     )
-                    comparison = trial.judged(probe, judge, compare=control, say=view.say)
+                    comparison = runner.judged(probe, judge, compare=control, say=view.say)
                 if comparison:
                     measurements["comparison"] = comparison
             except NotRecovered as stopped:

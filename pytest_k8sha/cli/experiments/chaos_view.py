@@ -73,7 +73,7 @@ class View:
             console.note(text)
 
     def tell(self, order: ExperimentSpec, phase: Phase) -> None:
-        """Shows that a phase began or ended. Called by `pytest_k8sha.experiments.faults.runner.Trial`."""
+        """Shows that a phase began or ended. Called by `pytest_k8sha.experiments.faults.runner`."""
         if phase.ended is None:
             self._phases.append((order, phase))
             self._since = clock.Deadline(0)

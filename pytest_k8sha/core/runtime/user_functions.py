@@ -23,8 +23,11 @@ _loop: asyncio.AbstractEventLoop | None = None
 _starting_loop = threading.Lock()
 
 
-def start(function: Callable[..., Any], *arguments: object) -> Future[Any]:
-    """Starts a call, and returns its future. Cancelling that cancels an ``async def``; a plain function runs on."""
+def start(
+    function: Callable[..., Any], *arguments: object, timeout: float | None = None
+) -> Future[Any]:
+    """Starts a call, and returns its future. Cancelling that cancels an ``async def``; a plain function runs on.
+    ``timeout`` is for an awaitable that a plain function returns, as in `call`."""
     if inspect.iscoroutinefunction(function):
         return _submit(lambda: function(*arguments))
 
@@ -33,7 +36,7 @@ def start(function: Callable[..., Any], *arguments: object) -> Future[Any]:
 
     def run() -> None:
         try:
-            future.set_result(call(function, *arguments))
+            future.set_result(call(function, *arguments, timeout=timeout))
         except BaseException as error:  # noqa: BLE001 - the future raises it
             future.set_exception(error)
 

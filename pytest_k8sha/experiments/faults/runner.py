@@ -15,8 +15,8 @@ from pytest_k8sha.experiments.faults.engines.registry import engine_for
 from pytest_k8sha.experiments.faults.experiment import Experiment, Phase, Report
 from pytest_k8sha.experiments.probes import summary
 from pytest_k8sha.experiments.probes.availability import Probe, availability
-from pytest_k8sha.experiments.probes.measurement import Measurement
 from pytest_k8sha.experiments.probes.objective import Objective
+from pytest_k8sha.experiments.traffic.driver import TrafficDriver
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
@@ -25,14 +25,14 @@ if TYPE_CHECKING:
     from pytest_k8sha.experiments.faults.engine import Observation
     from pytest_k8sha.experiments.faults.engines.registry import Engines
     from pytest_k8sha.experiments.faults.spec import ExperimentSpec
-    from pytest_k8sha.experiments.probes.outage import Fault, Outage
+    from pytest_k8sha.experiments.probes.outage import Outage
 
 MIN_CONTROL_SECONDS, MAX_CONTROL_SECONDS = 5.0, 120.0
 """Bounds for the length of the control run, in seconds. Within them, it lasts as long as the faults are held."""
 
 
 @dataclass
-class Trial:
+class ExperimentRunner:
     """Runs experiments on one cluster, one after another.
 
     ``abort`` is evaluated on the probe's samples. ``manual_abort`` is a manual abort, which works at any time.
@@ -95,26 +95,22 @@ class Trial:
         if probe.faults:
             say("waiting for the service to recover")
             timeout = max(experiment.spec.recover_within for experiment in self.orders)
-            for error in Measurement([probe]).await_recovery(timeout):
+            if TrafficDriver([probe]).await_steady(timeout):
+                subject = ObjectRef.for_name(f"recovery of {probe.name}")
                 judge.inconclusive(
-                    ObjectRef.for_name(f"recovery of {probe.target.name}"), str(error)
+                    subject, f"it does not answer steadily: {probe.describe_latest()}"
                 )
 
         if probe.faults and probe.objective is not None:
             probe.judge(judge)
         else:  # the timeline is still recorded
-            judge.timelines.append(summary.summary(probe, probe.outage(), probe.target.name))
+            judge.timelines.append(summary.summary(probe, probe.outage(), probe.name))
 
     @contextmanager
     def running(
-        self,
-        order: ExperimentSpec,
-        probe: Probe | None,
-        judge: Judge,
-        announced: Fault | None = None,
+        self, order: ExperimentSpec, probe: Probe | None, judge: Judge, *, is_block: bool = False
     ) -> Iterator[Experiment]:
-        """Runs one experiment for the duration of the block, and marks the phases that it reached on the probe's
-        timeline. ``announced`` is the mark that running measurements get, of which the probe may be one."""
+        """Runs one experiment during the block (see `Experiment.announced`), and reports its phases."""
         live = Experiment(
             self.cluster,
             order,
@@ -123,15 +119,16 @@ class Trial:
             manual_abort=self.manual_abort,
             on_phase=partial(self.on_phase, order) if self.on_phase else None,
         )
+        event = None
         try:
-            with live.running():
+            with live.announced(is_block=is_block) as event:
                 yield live
         finally:
             self.reports.append(live.report)
-            fault = live.report.as_fault()
-            if announced and fault:
-                announced.undone = fault.undone
-            if probe and fault and announced not in probe.faults:
+
+            # The probe may not follow the faults, and a fault without a proved effect is not announced.
+            fault = event.fault if event else live.report.as_fault()
+            if probe and fault and fault not in probe.faults:
                 probe.faults.append(fault)
             judge.table(
                 f"experiment {order.name}", [phase.as_dict() for phase in live.report.phases]

@@ -1,18 +1,14 @@
 """``with availability("http://…", rate=20) as probe:`` runs a probe alongside a test and measures the downtime.
 
-The requests are sent by a separate process (`experiments.probes.sender`), which appends a sample for each to
-a file. `Probe` starts and stops that process, reads the file, and keeps the times of the faults. The analysis is in
-`pytest_k8sha.experiments.probes.outage`.
+The requests are sent by a separate process (`experiments.probes.sender`), which appends a sample for each to a file.
+`Probe` starts and stops that process, and reads the file. The analysis is in `pytest_k8sha.experiments.probes.outage`.
 """
 
 from __future__ import annotations
 
-import json
 import math
-import os
-import sys
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -20,12 +16,20 @@ from typing import TYPE_CHECKING, Self
 
 from pytest_k8sha.core import clock, temporary
 from pytest_k8sha.core.errors import Inconclusive, StartFailed, UsageError, WaitTimeout
-from pytest_k8sha.core.runtime import processes
 from pytest_k8sha.core.wait import eventually, wait_at_most
+from pytest_k8sha.experiments.probes.function_target import FunctionSender, FunctionTarget
+from pytest_k8sha.experiments.probes.machine_load import load_per_cpu
 from pytest_k8sha.experiments.probes.objective import FASTEST, Objective
 from pytest_k8sha.experiments.probes.outage import MIN_REQUESTS, WINDOW, Fault, Outage
 from pytest_k8sha.experiments.probes.recovery import LONGEST_STEADY
-from pytest_k8sha.experiments.probes.sample import RequestOutcome, Sample, SampleFile, completed
+from pytest_k8sha.experiments.probes.sample import (
+    RequestOutcome,
+    Sample,
+    SampleFile,
+    as_missed,
+    completed,
+)
+from pytest_k8sha.experiments.probes.sender_process import SenderProcess
 from pytest_k8sha.experiments.probes.source import Source
 from pytest_k8sha.experiments.probes.target import Target
 
@@ -111,8 +115,9 @@ class Probe(Source):
         self._journal = journal
         self._stack = ExitStack()
         self._file: SampleFile | None = None
-        self._program: processes.Program | None = None
-        self._pipe = -1
+        self._sender: SenderProcess | FunctionSender | None = None
+        self._has_ended = False
+        self._load = 0.0
         self._has_baseline = False
         self._broken = ""
         self._reading = threading.Lock()
@@ -132,8 +137,8 @@ class Probe(Source):
 
     def halt(self) -> None:
         """Stops sending without waiting for requests in flight, so that several probes can stop at once. Idempotent."""
-        if self._program is not None and self._program.code is None and not self.is_halted:
-            os.write(self._pipe, b"stop")
+        if self._sender and not self._sender.exit_reason and not self.is_halted:
+            self._sender.halt()
         super().halt()
 
     @contextmanager
@@ -151,7 +156,9 @@ class Probe(Source):
     def samples(self) -> list[Sample]:
         """Returns all samples since the first success. Those lost in a tunnel count as missed. Thread-safe."""
         samples = super().samples()
-        return _as_missed(samples, self.target.lost_in_tunnel(samples))
+        return as_missed(
+            samples, self.target.lost_in_tunnel(samples), "the tunnel was slow or down"
+        )
 
     def has_timeouts(self) -> bool:
         """Whether a request has timed out so far, even if `samples` blames that on a slow tunnel."""
@@ -162,8 +169,9 @@ class Probe(Source):
             return []
 
         with self._reading:
-            if self._program is not None:
+            if self._sender and not self._has_ended:
                 self._file.more()
+                self._load = max(self._load, load_per_cpu())
             return list(self._file.samples)
 
     def outage(self) -> Outage:
@@ -177,8 +185,9 @@ class Probe(Source):
         - ``total`` does not add up outages that each fell between two requests. If the service is up for less than one
           period between two outages, they appear as one, and the lower bound is too high by that time.
         - ``recovery`` lasts at least from the end of the injection to the last failure, and at most from its start to
-          the next success. It includes every failure until the next fault, because effects can be delayed. It has no
-          upper bound until five successes that span one second have followed.
+          the next success. It includes every failure until the next fault, because effects can be delayed; a fault
+          during an outage does not restart the clock. It has no upper bound until the service has recovered, as for
+          `await_recovery`.
         - Rates and percentiles start at the first fault, so that earlier traffic does not dilute the errors. A failed
           request counts as infinitely slow.
         """
@@ -186,7 +195,7 @@ class Probe(Source):
 
         # The service may have failed these requests too, so no objective can pass.
         lost = target.lost_in_tunnel(super().samples())
-        broken = self._broken
+        broken = self._broken or (self._sender.problem if self._sender else "")
         if lost and not broken:
             broken = f"{len(lost)} of the requests failed while the tunnel through the API server was slow or down"
 
@@ -196,6 +205,7 @@ class Probe(Source):
             relayed=target.relayed,
             unseen=target.blind_spot,
             has_baseline=self._has_baseline,
+            load=self._load,
         )
 
     def await_baseline(self, timeout: float = BASELINE) -> None:
@@ -231,54 +241,40 @@ class Probe(Source):
             describe=lambda _: self.describe_latest(),
         )
 
+    def raise_mistake(self) -> None:
+        """Raises the first error in the code of a function that is the target, such as a `TypeError`.
+
+        :meta private:
+        """
+        if self._sender and self._sender.mistake:
+            raise self._sender.mistake
+
     def _start(self, stack: ExitStack) -> SampleFile:
-        """Starts the probe's process, and returns its sample file once it has a header. ``stack`` gets the cleanup."""
+        """Starts the sender, and returns its sample file once it has a header. ``stack`` gets the cleanup."""
         config = stack.enter_context(self.target.opened(self.rate))
         folder = stack.enter_context(temporary.folder())
         path = self.path or folder / "samples.jsonl"
         path.parent.mkdir(parents=True, exist_ok=True)
-        config_file = folder / "order.json"
-        log = folder / "log"
-        config_file.touch(mode=0o600)  # headers may carry credentials
         target = {**config, "timeout": self.timeout, "private": str(folder)}
         order = {"target": target, "rate": self.rate, "timeout": self.timeout, "samples": str(path)}
-        config_file.write_text(json.dumps(order))
         self._file = file = SampleFile(path, self.target.parse)
 
-        # The journal entry comes first, so that a crash cannot leave a process that nothing records.
-        entry = (
-            self._journal.intent("process", place=str(folder), role="probe") if self._journal else 0
-        )
-        read_end, self._pipe = os.pipe()
-        try:
-            self._program = program = processes.start(
-                [
-                    sys.executable,
-                    "-m",
-                    "pytest_k8sha.experiments.probes.sender",
-                    config_file,
-                    str(read_end),
-                ],
-                log=log,
-                # Ctrl-C goes to the test only; the pipe closes when the parent exits.
-                detached=True,
-                pass_fds=[read_end],
-            )
-        finally:
-            os.close(read_end)
-
-        stack.callback(self._end, program, file, entry, log)
-        if self._journal:
-            self._journal.made(entry, pid=program.pid, created=program.id.created)
+        sender: SenderProcess | FunctionSender
+        if isinstance(self.target, FunctionTarget):
+            sender = FunctionSender(self.target, order)
+        else:
+            sender = SenderProcess(order, folder, self._journal)
+        self._sender = sender
+        stack.callback(self._end, sender, file)
 
         def has_sent() -> bool:
-            if program.code is not None:
-                problem = f"the probe of {self.target.name} exited at startup"
-                raise StartFailed(problem, logs={log: log.read_text()[-2000:]})
+            if sender.exit_reason:
+                problem = f"the probe of {self.name} exited at startup ({sender.exit_reason})"
+                raise StartFailed(problem)
             file.more()
             return bool(file.head)
 
-        condition = f"the probe of {self.target.name} sends its first request"
+        condition = f"the probe of {self.name} sends its first request"
         eventually(has_sent, what=condition, timeout=START_DEADLINE, interval=0.02)
         return file
 
@@ -287,6 +283,7 @@ class Probe(Source):
 
         def success() -> float:
             file.more()
+            self.raise_mistake()
             return min((s.sent for s in file.samples if s.ok), default=0.0)
 
         try:
@@ -303,40 +300,27 @@ class Probe(Source):
 
         self.count_from(first_success)
 
-    def _end(self, program: processes.Program, file: SampleFile, entry: int, log: Path) -> None:
-        """Stops the process, waits for requests in flight, and reads the remaining samples."""
-        ending = "died"
+    def _end(self, sender: SenderProcess | FunctionSender, file: SampleFile) -> None:
+        """Stops the sender, waits for requests in flight, and reads the remaining samples."""
         try:
-            if program.code is None:
-                self.halt()
-                if program.wait(self.timeout + STOP_DEADLINE) is None:
-                    program.end(grace=1.0)
-                    ending = f"did not stop within {STOP_DEADLINE:g} s"
+            self.halt()
         finally:
-            os.close(self._pipe)
+            sender.end(self.timeout + STOP_DEADLINE)
 
-        file.more()
+        self._file_samples()
+        self._has_ended = True
         if not file.end:
-            # The process did not write its last line, so the samples end early and no objective can pass.
-            last = max((s.done for s in file.samples), default=0.0)
-            last_line = (
-                log.read_text(errors="replace").strip().splitlines()[-1:] if log.exists() else []
-            )
-            why = "; ".join([f"exit code {program.code}", *last_line])
+            # The sender did not write its last line, so the samples end early and no objective can pass.
+            last = max((sample.done for sample in file.samples), default=0.0)
             since = max(0.0, last - self.began)
-            self._broken = (
-                f"the probe's process {ending} ({why}); nothing is known from {since:.1f} s on"
-            )
+            self._broken = f"the probe's process died ({sender.exit_reason}); nothing is known from {since:.1f} s on"
 
-        self._program = None
         if file.path.exists():
             self.digest = file.digest()
-        if self._journal and entry:
-            self._journal.gone([entry])
 
 
 def availability(
-    target: str | Target,
+    target: str | Target | Callable[[], object],
     *,
     rate: float = 20.0,
     timeout: float = 1.0,
@@ -358,11 +342,9 @@ def availability(
     path = Path(samples) if samples else None
     if path and path.exists():
         raise UsageError("the sample file already exists", value=str(path))
-    if not isinstance(target, Target):
-        target = Target(target)
 
     return Probe(
-        target,
+        as_target(target),
         rate=rate,
         timeout=timeout,
         objective=parsed,
@@ -372,18 +354,17 @@ def availability(
     )
 
 
-def _as_missed(samples: list[Sample], numbers: set[int]) -> list[Sample]:
-    """Returns the samples, of which those with these numbers count as neither a success nor a failure."""
-    if not numbers:
-        return samples
+def as_target(target: str | Target | Callable[[], object]) -> Target:
+    """Returns the target for a URL or a function. Raises `UsageError` for anything else."""
+    if isinstance(target, Target):
+        return target
+    if isinstance(target, str):
+        return Target(target)
+    if callable(target):
+        return FunctionTarget(function=target)
 
-    result = []
-    for sample in samples:
-        if sample.k in numbers:
-            detail = "the tunnel was slow or down"
-            result.append(
-                Sample(sample.k, sample.scheduled, 0.0, 0.0, RequestOutcome.MISSED, detail=detail)
-            )
-        else:
-            result.append(sample)
-    return result
+    raise UsageError(
+        "the target is neither a URL nor a function",
+        value=type(target).__name__,
+        remedy="pass a function without calling it",
+    )

@@ -16,7 +16,8 @@ from pytest_k8sha.experiments.probes.fault_events import measured_test
 from pytest_k8sha.experiments.probes.interval import Interval
 from pytest_k8sha.experiments.probes.machine_load import overload
 from pytest_k8sha.experiments.probes.objective import Clause, Objective
-from pytest_k8sha.experiments.probes.outage import STEADY_SECONDS, Judgement, Outage
+from pytest_k8sha.experiments.probes.outage import Judgement, Outage
+from pytest_k8sha.experiments.probes.recovery import STEADY_SECONDS
 from pytest_k8sha.experiments.probes.sample import RequestOutcome, Sample
 
 if TYPE_CHECKING:
@@ -104,13 +105,16 @@ def _message(lines: list[str], subject: str, outage: Outage) -> str:
     lines = [*lines, *describe_requests(subject, outage)]
     has_delays = outage.missed or outage.outcomes[RequestOutcome.TIMEOUT]
     load = overload()
-    if load and (has_delays or outage.longest.width > STEADY_SECONDS):
+    if load and not outage.overload and (has_delays or outage.longest.width > STEADY_SECONDS):
         lines.append(load)
     return "\n".join(lines)
 
 
 def require_no_failures(subject: str, outage: Outage) -> None:
     """Raises `AssertionError` if a request failed. It is for results that have no objective, and that nobody read."""
+    if outage.overload and not outage.without_overload.failed:
+        raise Inconclusive("\n".join([*describe_requests(subject, outage), outage.overload]))
+
     if outage.failed:
         remedy = (
             "the test has no objective and does not check the results; "

@@ -5,7 +5,7 @@ Each metric is an `Interval`, because the samples only bound it. A clause such a
 
 Two doubts make a verdict inconclusive. A pass needs evidence: a probe that ran to its end, a request after each
 fault, and enough samples. A failure must be the fault's own: it does not count if the errors before the fault
-(`SteadyErrors`) explain it.
+(`SteadyErrors`) or the load of this machine explain it.
 """
 
 from __future__ import annotations
@@ -13,16 +13,18 @@ from __future__ import annotations
 import math
 from collections import Counter
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from itertools import groupby
 
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
+from pytest_k8sha.core.text import plural
+from pytest_k8sha.experiments.probes import machine_load
 from pytest_k8sha.experiments.probes.interval import Interval, worst
 from pytest_k8sha.experiments.probes.objective import TIMES, Clause, Objective
 from pytest_k8sha.experiments.probes.recovery import STEADY_COUNT, STEADY_SECONDS, steady
-from pytest_k8sha.experiments.probes.sample import RequestOutcome, Sample
+from pytest_k8sha.experiments.probes.sample import RequestOutcome, Sample, as_missed
 from pytest_k8sha.experiments.probes.windows import Course, Window, blind, course, quantile
 
 MISSED_ALLOWED = 0.1
@@ -46,7 +48,7 @@ class Fault:
     """A fault on the clock of the samples. The injection lies within [``start``, ``end``].
 
     ``undone`` is when the fault was undone; None if that was not marked. ``has_failed`` says that an error ended the
-    injection, so the fault may not have happened.
+    injection, so the fault may not have happened. Without ``is_injected``, it stands for changes at unknown times.
     """
 
     name: str
@@ -54,6 +56,7 @@ class Fault:
     end: float | None = None
     undone: float | None = None
     has_failed: bool = False
+    is_injected: bool = True
 
 
 def span(fault: Fault) -> Interval:
@@ -151,6 +154,8 @@ class Outage:
     """The faults that were undone before the service had recovered. The outage then has no known length."""
     stable: float = 0.0
     """The least seconds without a failure that show a recovery (see `experiments.probes.recovery.steady`)."""
+    load: float = 0.0
+    """The highest number of runnable processes for each CPU of this machine during the requests."""
     on_verdict: Callable[[], None] | None = field(default=None, repr=False, compare=False)
     """Called when `verdict` evaluates the probe's own objective."""
 
@@ -165,6 +170,26 @@ class Outage:
     def has_only_steady_errors(self) -> bool:
         """Whether requests failed before the fault, and no more of them since."""
         return bool(self.steady_errors and self.steady_errors.explain(self.counted.samples))
+
+    @cached_property
+    def without_overload(self) -> Outage:
+        """The analysis in which the timeouts that this machine's load can explain count as missed."""
+        injected = [fault for fault in self.faults if fault.is_injected]
+        injections = [time for f in injected for time in (f.start, f.end, f.undone) if time]
+        explained = machine_load.explained_timeouts(self.failures, self.load, injections)
+        samples = as_missed(self.samples, {s.k for s in explained}, "this machine was overloaded")
+        return replace(self, samples=samples, load=0.0) if explained else self
+
+    @property
+    def overload(self) -> str:
+        """Describes the timeouts that this machine's load can explain; empty if there are none."""
+        count = self.failed - self.without_overload.failed
+        if not count:
+            return ""
+        return (
+            f"{plural(count, 'request')} timed out, which {self.load:.0f} processes for each CPU of this machine can "
+            f"explain; {machine_load.REMEDY}"
+        )
 
     @cached_property
     def _course(self) -> Course:
@@ -373,6 +398,15 @@ class Outage:
 
     def _judge(self, clause: Clause) -> Judgement:
         """Evaluates one clause, and makes its verdict inconclusive for the doubts that the module describes."""
+        judgement = self._judge_samples(clause)
+        if judgement.verdict is not Verdict.FAILED or not self.overload:
+            return judgement
+
+        if self.without_overload.verdict(Objective((clause,))) is Verdict.FAILED:
+            return judgement
+        return replace(judgement, verdict=Verdict.INCONCLUSIVE, reason=self.overload)
+
+    def _judge_samples(self, clause: Clause) -> Judgement:
         value = self.figure(clause)
         if self.never_up:
             reason = "the target never answered, so no outage can be measured"

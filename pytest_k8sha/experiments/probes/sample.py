@@ -8,7 +8,7 @@ the probe's process died, and what it would have observed is unknown.
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Container, Iterable
 from dataclasses import dataclass, field
 from enum import StrEnum
 from hashlib import sha256
@@ -68,6 +68,16 @@ def completed(samples: Iterable[Sample], first: int) -> list[Sample]:
         s
         for number, s in enumerate(ordered, first)
         if s.k == number and s.outcome is not RequestOutcome.MISSED
+    ]
+
+
+def as_missed(samples: Iterable[Sample], numbers: Container[int], why: str) -> list[Sample]:
+    """Returns the samples, of which those with these numbers count as neither a success nor a failure."""
+    return [
+        Sample(s.k, s.scheduled, 0.0, 0.0, RequestOutcome.MISSED, detail=why)
+        if s.k in numbers
+        else s
+        for s in samples
     ]
 
 

@@ -161,7 +161,6 @@ class Sender:
         loop = asyncio.get_running_loop()
         os.set_blocking(pipe, False)
         loop.add_reader(pipe, self._read_command, pipe)
-        self._watch_parent(os.getppid())
         self._t0 = clock.now() + HEAD_START
         self._out.write(
             {
@@ -188,12 +187,12 @@ class Sender:
         asyncio.get_running_loop().remove_reader(pipe)
         self._end("stopped" if command else OWNER_GONE)
 
-    def _watch_parent(self, owner: int) -> None:
+    def watch_parent(self, owner: int) -> None:
         """Polls the parent's pid, because a process that the parent forked may keep the pipe open after it dies."""
         if os.getppid() != owner:
             self._end(OWNER_GONE)
         elif not self.reason:
-            asyncio.get_running_loop().call_later(1.0, self._watch_parent, owner)
+            asyncio.get_running_loop().call_later(1.0, self.watch_parent, owner)
 
     def _end(self, reason: str) -> None:
         self.reason = self.reason or reason
@@ -299,32 +298,42 @@ class Sender:
         return result
 
 
-def main(order_file: str, pipe: str) -> int:
-    """Runs the probe that the JSON file ``order_file`` describes, until the file descriptor ``pipe`` is readable."""
-    config = json.loads(Path(order_file).read_text())
-    target = config["target"]
-    processes.raise_priority()
-    sys.setswitchinterval(0.001)  # the longest time that another thread may delay the event loop
-    out = os.open(config["samples"], os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o600)
-    client = client_for(target)
-    gc.collect()
-    gc.freeze()  # keeps the collector from scanning these objects while samples are due
+def serve(client: ProbeClient, order: Mapping[str, Any], pipe: int, *, owner: int = 0) -> str:
+    """Sends the requests of ``order`` until the file descriptor ``pipe`` is readable, or the parent process ``owner``
+    is gone. Returns which of these happened."""
+    target = order["target"]
+    out = os.open(order["samples"], os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o600)
+    lines = Lines(out)
+    keep = bool(target.get("keep"))
+    sender = Sender(
+        client, period=1 / order["rate"], timeout=order["timeout"], out=lines, keep=keep
+    )
 
-    async def probe() -> str:
-        lines = Lines(out)
-        keep = bool(target.get("keep"))
-        sender = Sender(
-            client, period=1 / config["rate"], timeout=config["timeout"], out=lines, keep=keep
-        )
-        await sender.run({"target": target["name"], "rate": config["rate"]}, int(pipe))
-        lines.close()
-        return sender.reason
+    async def probe() -> None:
+        if owner:
+            sender.watch_parent(owner)
+        await sender.run({"target": target["name"], "rate": order["rate"]}, pipe)
 
     with asyncio.Runner(
         loop_factory=lambda: asyncio.SelectorEventLoop(_PreciseSelector())
     ) as runner:
-        reason = runner.run(probe())
+        runner.run(probe())
+        lines.close()
 
+    os.close(out)
+    return sender.reason
+
+
+def main(order_file: str, pipe: str) -> int:
+    """Runs the probe that the JSON file ``order_file`` describes, until the file descriptor ``pipe`` is readable."""
+    order = json.loads(Path(order_file).read_text())
+    processes.raise_priority()
+    sys.setswitchinterval(0.001)  # the longest time that another thread may delay the event loop
+    client = client_for(order["target"])
+    gc.collect()
+    gc.freeze()  # keeps the collector from scanning these objects while samples are due
+
+    reason = serve(client, order, int(pipe), owner=os.getppid())
     if reason == OWNER_GONE:
         # No other process will remove the folder, and it may contain keys. Samples to keep are stored elsewhere.
         shutil.rmtree(Path(order_file).parent, ignore_errors=True)

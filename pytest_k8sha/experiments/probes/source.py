@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable
+from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -84,7 +85,8 @@ class Source:
     def steady_until(self, since: float) -> float:
         """Returns when the latest success was sent, if the requests after ``since`` show a recovery; otherwise minus
         infinity. Times are on the monotonic clock."""
-        outage = self.outage()
+        # Incomplete samples prevent a pass, and a longer wait would not change that.
+        outage = replace(self.outage(), broken="")
         successes = steady(outage.samples, since, stable=self.stable)
 
         # Intermittent failures before `since` call for a longer run, without which a recovery has no upper bound.
@@ -100,7 +102,7 @@ class Source:
 
     def has_missed_a_limit(self) -> bool:
         """Returns whether a time limit of the objective is exceeded, which no later request can change."""
-        outage = self.outage()
+        outage = self.outage().without_overload
         for clause in self.time_limits:
             if clause.figure == "recovery" and not outage.faults:
                 continue

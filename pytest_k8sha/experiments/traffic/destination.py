@@ -1,7 +1,8 @@
-"""Turns the arguments of `Cluster.traffic` into what the probe requests: a URL, or a Service through a route."""
+"""Turns the arguments of `Cluster.traffic` into what the probe requests: a URL, a function or a Service."""
 
 from __future__ import annotations
 
+import inspect
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -9,7 +10,8 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.verbs.pods import pods_of
 from pytest_k8sha.core.errors import UsageError
-from pytest_k8sha.experiments.probes.availability import SETTLE
+from pytest_k8sha.experiments.probes.availability import SETTLE, as_target
+from pytest_k8sha.experiments.probes.function_target import FunctionTarget
 from pytest_k8sha.experiments.probes.target import Target
 from pytest_k8sha.experiments.traffic import grpc_detection
 from pytest_k8sha.experiments.traffic.service_route import ServiceRoute
@@ -68,8 +70,14 @@ class Destination:
         self.routes: list[ServiceRoute] = []
         self._stack = stack
 
+        if inspect.isawaitable(spec.target) or spec.target is None:
+            raise UsageError(
+                "the target is the result of a call", remedy="pass the function without calling it"
+            )
+
         is_url = isinstance(spec.target, str) and "://" in spec.target
-        self._target = self._url() if is_url or isinstance(spec.target, Target) else self._service()
+        is_complete = isinstance(spec.target, Target) or callable(spec.target)
+        self._target = self._url() if is_url or is_complete else self._service()
 
     def target(self) -> Target:
         """Returns what the probe requests. It asks the pods of a Service for their protocol, so they must be ready."""
@@ -84,6 +92,12 @@ class Destination:
 
     def remedy(self, target: Target) -> str:
         """Returns what to do about a target that does not answer steadily."""
+        if isinstance(target, FunctionTarget):
+            return (
+                "make it return within the timeout, also when calls overlap; "
+                "an async function must create its client itself, and must not block"
+            )
+
         remedy = grpc_detection.remedy(
             target, is_service=bool(self.routes), timeout=self.spec.timeout
         )
@@ -99,20 +113,20 @@ class Destination:
     def _url(self) -> Target:
         spec = self.spec
         service_only = ["path", "port", "host", "namespace", "standby", "tunnel", "protocol"]
-        if isinstance(spec.target, Target):
+        if not isinstance(spec.target, str):
             service_only += ["headers", "expect", "ca", "request"]
 
         ignored = [name for name in service_only if getattr(spec, name)]
         if ignored:
             raise UsageError("these arguments apply to a Service only", value=", ".join(ignored))
 
-        if isinstance(spec.target, Target):
-            return spec.target
+        if not isinstance(spec.target, str):
+            return as_target(spec.target)
         return Target(spec.target, request=spec.request, **self._http_options())
 
     def _service(self) -> Target:
         spec = self.spec
-        if spec.standby is self.cluster:
+        if spec.standby and spec.standby.name == self.cluster.name:
             raise UsageError("the standby must be another cluster", value=self.cluster.name)
         if spec.protocol not in {"", *PROTOCOLS}:
             raise UsageError("unknown protocol", value=spec.protocol, allowed=PROTOCOLS)

@@ -131,9 +131,14 @@ class TrafficDriver(ExitStack):
         with observing(follower):
             yield follower
 
+    def last_change(self) -> float:
+        """Returns when the latest injection or undo ended."""
+        faults = [fault for source in self.sources for fault in source.faults]
+        return max((fault.undone or fault.end or fault.start for fault in faults), default=0.0)
+
     def is_steady(self, since: float | None = None) -> bool:
         """Returns whether all services have recovered after ``since``; by default after the last injection or undo."""
-        moment = self._last_change() if since is None else since
+        moment = self.last_change() if since is None else since
         return all(math.isfinite(source.steady_until(moment)) for source in self._running())
 
     def await_steady(
@@ -162,7 +167,8 @@ class TrafficDriver(ExitStack):
         recovered = self._await_objective(timeout, None)
         for source in self._running():
             if source in recovered:
-                undo = Fault(f"the fault is undone ({fault.name})", recovered[source])
+                name = f"the fault is undone ({fault.name})"
+                undo = Fault(name, recovered[source], is_injected=False)
                 self._undos.append((source, undo))
             else:
                 source.unrecovered.append(replace(fault, undone=clock.now()))
@@ -186,6 +192,7 @@ class TrafficDriver(ExitStack):
         """Marks a test's ``block`` as the cause of the failures that no fault explains, such as those of a rollout.
         Without failures or faults, it is marked if it ``has_changes``. Call it when the requests have ended."""
         self.mark_failbacks()
+        block = replace(block, is_injected=False)
         for source in self.sources:
             first_fault = min((fault.start for fault in source.faults), default=math.inf)
             failures = [sample.done for sample in source.samples() if sample.failed]
@@ -217,7 +224,7 @@ class TrafficDriver(ExitStack):
     ) -> dict[Source, float]:
         """Returns when the latest success was sent, for each source that has recovered by the end of the wait."""
         began = clock.now()
-        moment = self._last_change() if since is None else since
+        moment = self.last_change() if since is None else since
         recovered: dict[Source, float] = {}
 
         def is_awaited(source: Source) -> bool:
@@ -245,11 +252,6 @@ class TrafficDriver(ExitStack):
 
     def _running(self) -> list[Source]:
         return [source for source in self.sources if not source.is_halted]
-
-    def _last_change(self) -> float:
-        """Returns when the latest injection or undo ended."""
-        faults = [fault for source in self.sources for fault in source.faults]
-        return max((fault.undone or fault.end or fault.start for fault in faults), default=0.0)
 
     def _goal(self, verb: str) -> str:
         return f"{listed([source.name for source in self._running()])} {verb}"

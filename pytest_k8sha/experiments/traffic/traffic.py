@@ -4,7 +4,6 @@
 
 from __future__ import annotations
 
-import math
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
@@ -14,17 +13,18 @@ from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.assertions import blocks
-from pytest_k8sha.core.errors import Inconclusive, WaitTimeout
-from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.experiments.probes import enforcement
 from pytest_k8sha.experiments.probes.availability import SETTLE, Probe, availability
-from pytest_k8sha.experiments.probes.fault_events import measured_test, observing
+from pytest_k8sha.experiments.probes.fault_events import measured_test
 from pytest_k8sha.experiments.probes.fault_scope.watch import FaultWatch
 from pytest_k8sha.experiments.probes.objective import FASTEST, TIMES, Objective, pace
-from pytest_k8sha.experiments.probes.outage import LEAST, Fault
-from pytest_k8sha.experiments.probes.recovery_watch import PROPAGATION, RecoveryWatch
-from pytest_k8sha.experiments.probes.sample import Sample, completed
+from pytest_k8sha.experiments.probes.outage import Fault
+from pytest_k8sha.experiments.probes.sample import RequestOutcome, Sample
+from pytest_k8sha.experiments.probes.source import Source
 from pytest_k8sha.experiments.probes.summary import WINDOWS_KEPT, fault_data, summary
+from pytest_k8sha.experiments.traffic.block import MeasuredBlock
+from pytest_k8sha.experiments.traffic.driver import TrafficDriver
 from pytest_k8sha.experiments.traffic.service_route import await_termination
 from pytest_k8sha.experiments.traffic.users import TrafficStats
 from pytest_k8sha.models.workloads.namespaces import is_add_on, is_system
@@ -41,8 +41,6 @@ __tracebackhide__ = True  # pytest shows the test's line, not this module's fram
 DEFAULT_RATE = 20.0
 DEFAULT_TIMEOUT = 2.0
 """The defaults of `Cluster.traffic`."""
-RECOVERY = 60.0
-"""Seconds that traffic continues after the block while requests still fail, unless its objective allows more."""
 
 
 @dataclass
@@ -67,35 +65,29 @@ class Traffic:
 
         with ExitStack() as stack:
             probe = stack.enter_context(self._probe(target))
-            self._await_steady(probe, subject, not_ready)
+            self._await_start(probe, subject, not_ready)
 
-            users = TrafficStats(subject, probe.rate)
-            watch = RecoveryWatch(probe)
-            result = TrafficResult(
-                subject, watch, users, standby.name if standby else "", self.judge
-            )
-            fault_watch = self._fault_watch()
+            block = MeasuredBlock(probe, subject, self._fault_watch())
+            result = TrafficResult(block, standby.name if standby else "", self.judge)
             try:
-                with fault_watch.running():
-                    block = Fault("the test's own changes", clock.now())
+                with block.running():
+                    changes = Fault("the test's own changes", clock.now())
                     try:
-                        with observing(watch):
-                            yield users
+                        yield result.users
                     except blocks.ObjectiveMissed as error:
                         result.inner_failure = error
 
-                self._await_effects(watch, fault_watch, block)
-                probe.halt()
-                result.crashes = fault_watch.crashes()
-                result.no_fault = enforcement.missing_fault(
-                    subject, probe.outage(), fault_watch, is_url=not destination.routes
-                )
+                if block.await_rollouts():
+                    self._await_old_pods()
+                changes.end = clock.now()
+                block.await_effects(changes.end)
+                block.look_for_fault(is_url=not destination.routes)
             except BaseException as error:
                 stack.close()
                 result.report_interruption(error)
                 raise
 
-        result.mark_changes(block)
+        block.driver.mark_changes(changes, has_changes=not block.no_fault)
         result.conclude("; ".join(route.problem for route in destination.routes if route.problem))
 
     def _probe(self, target: Target) -> Probe:
@@ -133,96 +125,50 @@ class Traffic:
             return FaultWatch(destination.cluster)
         return FaultWatch(destination.cluster, [route.service])
 
-    def _await_effects(self, watch: RecoveryWatch, fault_watch: FaultWatch, block: Fault) -> None:
-        """Keeps the traffic running until the changes of the block have taken effect, or the objective is missed."""
-        watch.mark_failbacks()
-        if not watch.has_missed_a_limit():
-            fault_watch.await_rollouts()
-            for route in self.destination.routes:
-                route.await_end_of_rollout()
+    def _await_old_pods(self) -> None:
+        """Waits until the pods that the block has replaced are gone."""
+        for route in self.destination.routes:
+            route.await_end_of_rollout()
 
-            for namespace in self.namespaces:
-                await_termination(self.destination.cluster, namespace)
+        for namespace in self.namespaces:
+            await_termination(self.destination.cluster, namespace)
 
-        block.end = clock.now()
-        clock.pause(PROPAGATION)
-
-        watch.mark_failbacks()
-        watch.await_steady(block.end, RECOVERY)
-
-    def _await_steady(self, probe: Probe, subject: str, not_ready: Sequence[str]) -> None:
-        """Waits for one error-free second, and measures from its start: nodes learn of new pods and ports with a
-        delay."""
+    def _await_start(self, probe: Probe, subject: str, not_ready: Sequence[str]) -> None:
+        """Waits until the primary answers steadily, and measures from then on."""
         destination = self.destination
-        count = max(LEAST, round(probe.rate))
+        standby = destination.spec.standby
 
-        def latest() -> list[Sample]:
-            return completed(probe.samples(), first=0)[-count:]
+        def of_primary(sample: Sample) -> Sample:
+            if standby and sample.instance == standby.name:
+                detail = "from the standby, which is already serving requests"
+                return sample._replace(outcome=RequestOutcome.WRONG, detail=detail)
+            return sample
 
-        def problem(samples: list[Sample]) -> str:
-            failures = [
-                f"{sample.outcome} {sample.detail}".strip() for sample in samples if not sample.ok
-            ]
-            if failures:
-                return (
-                    f"{len(failures)} of the last {len(samples)} requests failed ({failures[-1]})"
-                )
+        def samples() -> list[Sample]:
+            probe.raise_mistake()
+            return [of_primary(sample) for sample in probe.samples()]
 
-            served_by = {sample.instance for sample in samples}
-            if destination.spec.standby and served_by - {destination.cluster.name}:
-                return "the standby is already serving requests"
-            if len(samples) == count:
-                return ""
-
-            return f"only {len(samples)} requests were sent"
-
-        probe.began = 0.0
-        try:
-            steady = eventually(
-                latest,
-                timeout=SETTLE,
-                accept=lambda samples: not problem(samples),
-                describe=problem,
+        primary = Source(subject, samples, rate=probe.rate, timeout=probe.timeout)
+        if TrafficDriver([primary]).await_start(SETTLE):
+            problem = (
+                f"{subject} does not answer steadily before any change: {primary.describe_latest()}"
             )
-        except WaitTimeout as error:
-            lines = [
-                f"{subject} does not answer steadily before any change: {error.last}",
-                *not_ready,
-            ]
             remedy = destination.remedy(probe.target)
-            raise Inconclusive("\n".join(lines).strip(), remedy=remedy) from None
+            raise Inconclusive("\n".join([problem, *not_ready]).strip(), remedy=remedy)
 
-        probe.count_from(steady[0].sent)
+        probe.count_from(primary.began)
 
 
-@dataclass
 class TrafficResult:
     """Evaluates the requests after they have stopped. ``standby`` is the name of the standby cluster, or empty."""
 
-    subject: str
-    watch: RecoveryWatch
-    users: TrafficStats
-    standby: str
-    judge: Judge
-    inner_failure: blocks.ObjectiveMissed | None = None
-    """The failure of a measurement inside the block, such as lost writes. It is raised when the traffic has ended."""
-    no_fault: str = ""
-    """Why the requests say nothing about a fault; empty if one has reached the service."""
-    crashes: Sequence[str] = ()
-    """The crashes of the service's pods just after a rollout."""
-
-    def mark_changes(self, block: Fault) -> None:
-        """Marks the test's ``block`` as the cause of whatever no fault explains, such as the errors of a rollout."""
-        self.watch.mark_failbacks()
-        probe = self.watch.probe
-        first_fault = min((fault.start for fault in probe.faults), default=math.inf)
-        unexplained = [s for s in probe.outage().failures if block.start <= s.done < first_fault]
-
-        if unexplained:
-            block.end = unexplained[0].done  # the change had been made by then
-            probe.faults.insert(0, block)
-        elif not probe.faults and not self.no_fault:
-            probe.faults.append(block)
+    def __init__(self, block: MeasuredBlock, standby: str, judge: Judge) -> None:
+        self.block = block
+        self.standby = standby
+        self.judge = judge
+        self.users = TrafficStats(block.subject, block.probe.rate, block.note_read)
+        self.inner_failure: blocks.ObjectiveMissed | None = None
+        """The failure of a measurement inside the block, such as lost writes. It is raised when the traffic ends."""
 
     def conclude(self, route_problem: str) -> None:
         """Raises `AssertionError` for a missed objective, and `Inconclusive` if the requests prove nothing."""
@@ -237,7 +183,7 @@ class TrafficResult:
             raise self.inner_failure
 
     def _evaluate(self, route_problem: str) -> None:
-        outage = self._narrowed(self.watch.probe.outage())
+        outage = self._narrowed(self.block.probe.outage())
         self.users._conclude(outage, route_problem)
 
         # Each clause of an objective allows for the requests that this machine did not send.
@@ -245,12 +191,10 @@ class TrafficResult:
         if incomplete:
             incomplete = self.users._not_measured(incomplete)
 
-        # That prevents a pass, but the failures that were measured have happened.
-        doubt = incomplete or self.watch.doubt or self._unused_standby(outage) or self.no_fault
-        judgements = enforcement.evaluate(outage, doubt) + enforcement.judge_crashes(self.crashes)
+        judgements = self.block.judgements(outage, incomplete or self._unused_standby(outage))
         self._report(outage, judgements)
 
-        enforcement.enforce(self.subject, outage, judgements)
+        enforcement.enforce(self.block.subject, outage, judgements)
         if incomplete:
             raise Inconclusive(incomplete)
         if not judgements:
@@ -260,7 +204,7 @@ class TrafficResult:
         """Starts the loss of a cluster at the last request that it answered. A busy container engine takes seconds to
         begin the freeze, which are not part of the recovery."""
         faults = list(outage.faults)
-        for event in self.watch.events:
+        for event in self.block.follower.events:
             if event.loses_cluster:
                 start = _last_answer(event.cluster, event.fault, outage.samples)
                 faults[faults.index(event.fault)] = replace(event.fault, start=start)
@@ -268,27 +212,26 @@ class TrafficResult:
 
     def report_interruption(self, error: BaseException) -> None:
         """Reports the requests until an error ended the block, and adds their failures to its message."""
-        self.watch.mark_failbacks()
-        outage = self.watch.probe.outage()
+        self.block.driver.mark_failbacks()
+        outage = self.block.probe.outage()
         self._report(outage, enforcement.evaluate(outage, enforcement.INTERRUPTED))
 
         if self.inner_failure is not None:
             error.add_note(str(self.inner_failure))
         if outage.failed:
-            error.add_note("\n".join(enforcement.describe_requests(self.subject, outage)))
+            error.add_note("\n".join(enforcement.describe_requests(self.block.subject, outage)))
 
     def _check_unread(self, outage: Outage) -> None:
         """Checks what a test without an objective has not looked at."""
-        if not self.users._read:
-            enforcement.require_no_failures(self.subject, outage)
+        self.block.check_unread()
 
         unused_standby = self._unused_standby(outage)
-        if unused_standby and not outage.failed and "answered_by" not in self.users._read:
+        if unused_standby and not outage.failed and "answered_by" not in self.block.read:
             raise Inconclusive(unused_standby)
 
         # Traffic without a fault may be the baseline for another block of the test.
-        if self.no_fault and not measured_test.has_measured_fault:
-            raise Inconclusive(self.no_fault)
+        if self.block.no_fault and not measured_test.has_measured_fault:
+            raise Inconclusive(self.block.no_fault)
 
     def _unused_standby(self, outage: Outage) -> str:
         if not self.standby or outage.counted.instances[self.standby]:
@@ -299,10 +242,10 @@ class TrafficResult:
         )
 
     def _report(self, outage: Outage, judgements: Sequence[Judgement]) -> None:
-        timeline = summary(self.watch.probe, outage, self.subject, judgements)
+        timeline = summary(self.block.probe, outage, self.block.subject, judgements)
 
         # The report aligns the timelines of a test by their faults, so these keep their announced times.
-        timeline["faults"] = [fault_data(fault, outage.began) for fault in self.watch.probe.faults]
+        timeline["faults"] = [fault_data(fault, outage.began) for fault in self.block.probe.faults]
         if self.standby:
             timeline["answered"] = _answering_clusters(outage)[:WINDOWS_KEPT]
         self.judge.timelines.append(timeline)

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.assertions import caller
 from pytest_k8sha.core.errors import Inconclusive, UsageError
 from pytest_k8sha.experiments.probes.enforcement import NO_FAULT, describe_requests
 from pytest_k8sha.experiments.probes.machine_load import overload
-from pytest_k8sha.experiments.probes.outage import LEAST, MISSED_ALLOWED, STEADY_SECONDS, Outage
+from pytest_k8sha.experiments.probes.outage import LEAST, MISSED_ALLOWED, Outage
+from pytest_k8sha.experiments.probes.recovery import STEADY_SECONDS
 from pytest_k8sha.experiments.probes.windows import blind
 
 if TYPE_CHECKING:
@@ -42,14 +43,13 @@ class TrafficStats:
     If the test's fault begins outside the block, the objective is inconclusive.
     """
 
-    def __init__(self, subject: str, rate: float) -> None:
+    def __init__(self, subject: str, rate: float, note_read: Callable[[str], None]) -> None:
         self._subject = subject
         self._rate = rate
         self._outage: Outage | None = None
         self._problem = ""
         """Why the samples may have missed failures; empty if they are complete."""
-        self._read: set[str] = set()
-        """The metrics that the test has read, of those that depend on the outcome of the requests."""
+        self._note_read = note_read
 
     def _conclude(self, outage: Outage, problem: str = "") -> None:
         """Stores the samples after the traffic has ended."""
@@ -68,10 +68,6 @@ class TrafficStats:
             raise Inconclusive(self._not_measured(self._problem))
         return self._outage
 
-    def _note_read(self, metric: str) -> None:
-        if not caller.is_printing():
-            self._read.add(metric)
-
     @property
     def sent(self) -> int:
         """The number of requests."""
@@ -80,7 +76,7 @@ class TrafficStats:
     @property
     def failed(self) -> int:
         """The number of requests that timed out, had no 2xx status, or lacked the expected text. A gRPC call needs
-        the status OK, and a health check also SERVING."""
+        the status OK, and a health check also SERVING. A function fails if it raises or returns False."""
         self._note_read("failed")
         return self._measured().failed
 

@@ -194,9 +194,9 @@ def prober(
 ) -> Callable[..., Probe]:
     """Returns `pytest_k8sha.availability` with the run's journal and a sample file next to the record. In a test that
     uses the fixture `chaos`, the marker's objective is the default."""
-    from pytest_k8sha.experiments.probes.enforced_probe import availability
+    from pytest_k8sha.experiments.traffic.enforced_probe import availability
 
-    def start(target: str | Target, **options: Any) -> Probe:
+    def start(target: str | Target | Callable[[], object], **options: Any) -> Probe:
         options.setdefault("samples", test.new_sample_file())
         if "chaos" in request.fixturenames:
             options.setdefault("objective", request.getfixturevalue("chaos").objective)

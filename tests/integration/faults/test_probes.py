@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import os
 import signal
 import socket
 import sys
 import threading
+from contextlib import closing
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -24,6 +26,7 @@ from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.experiments.probes.availability import availability
 from pytest_k8sha.experiments.probes.sample import ProbeResponse, RequestOutcome
 from pytest_k8sha.experiments.probes.target import Target
+from pytest_k8sha.experiments.traffic.driver import TrafficDriver
 from tests.integration.helpers.name_server import answer
 
 if TYPE_CHECKING:
@@ -75,13 +78,43 @@ def test_no_outage(server: Server) -> None:
     )
 
 
+@pytest.mark.parametrize("kind", ["refused", "stop"])
+def test_a_function_measures_the_outage_that_the_http_probe_does(server: Server, kind: str) -> None:
+    """Both clients ask one server at the same time, which stops listening or is frozen for three seconds."""
+    port = server.ports[0]
+
+    def plain() -> None:
+        with socket.create_connection(("127.0.0.1", port)) as connection:
+            connection.sendall(b"GET / HTTP/1.0\r\n\r\n")
+            assert connection.recv(1000).startswith(b"HTTP/1.1 200")
+
+    async def asynchronous() -> bool:
+        reader, writer = await asyncio.open_connection("127.0.0.1", port)
+        with closing(writer):
+            writer.write(b"GET / HTTP/1.0\r\n\r\n")
+            return (await reader.read()).startswith(b"HTTP/1.1 200")
+
+    with TrafficDriver() as traffic:
+        for target in (server.url(0), plain, asynchronous):
+            traffic.add_probe(availability(target, rate=20, timeout=1.0))
+        assert not traffic.await_start()
+        truth = server.out(kind, 3.0)
+        assert not traffic.await_steady(30, since=clock.now())
+
+    http, *functions = (probe.outage().longest for probe in traffic.probes)
+    for outage in functions:
+        assert outage.lo <= truth.most
+        assert outage.hi >= truth.least
+        assert (outage.lo, outage.hi) == pytest.approx((http.lo, http.hi), abs=0.2)
+
+
 def test_a_halted_probe_has_come_to_its_end(server: Server) -> None:
     """It may end long before the block does: nothing is taken for broken, and what was asked is answered."""
     with availability(server.url(0), rate=50) as probe:
         eventually(lambda: len(probe.samples()) > 10, timeout=60)
         probe.halt()
         probe.halt()
-        eventually(lambda: probe._program is None or probe._program.code is not None, timeout=60)
+        eventually(lambda: probe._sender.exit_reason, timeout=60)
     assert probe.outage().broken == ""
     assert probe.outage().failed == 0
 
@@ -321,10 +354,9 @@ def test_a_probe_that_was_stopped_says_what_it_missed(server: Server) -> None:
     """Samples that its process slept over are missed, not failed, and the downtime may have been as long as the gap."""
     with availability(server.url(7), rate=50, objective="longest <= 1s", timeout=0.5) as probe:
         eventually(lambda: len(probe.samples()) > 5, timeout=60)
-        assert probe._program
-        probe._program.signal(signal.SIGSTOP)
+        probe._sender._program.signal(signal.SIGSTOP)
         clock.pause(1.5)
-        probe._program.signal(signal.SIGCONT)
+        probe._sender._program.signal(signal.SIGCONT)
         eventually(lambda: len([s for s in probe.samples() if s.ok]) > 20, timeout=60)
     outage = probe.outage()
     assert outage.missed >= 50
@@ -337,11 +369,10 @@ def test_a_probe_that_slept_until_its_end_says_so(server: Server) -> None:
     """It is told to end before it wakes: what it slept over was missed, and an outage may have begun there."""
     with availability(server.url(7), rate=50, objective="longest <= 5s") as probe:
         eventually(lambda: len(probe.samples()) > 5, timeout=60)
-        assert probe._program
-        probe._program.signal(signal.SIGSTOP)
+        probe._sender._program.signal(signal.SIGSTOP)
         clock.pause(1.5)
         probe.halt()
-        probe._program.signal(signal.SIGCONT)
+        probe._sender._program.signal(signal.SIGCONT)
     outage = probe.outage()
     assert (outage.broken, outage.failed) == ("", 0)
     assert outage.missed >= 50

@@ -157,7 +157,8 @@ class FaultWatch:
                         yield entry["address"]
 
     def _explain(self, subject: str, affected: set[ObjectRef]) -> str:
-        others = {cluster.name for cluster in self._faults if cluster is not self._cluster}
+        own = {self._cluster.name} if self._cluster else set()
+        others = {cluster.name for cluster in self._faults} - own
         if affected:
             return (
                 f"the block affected only {listed(sorted(affected))}, on which {subject} is not known to depend; "

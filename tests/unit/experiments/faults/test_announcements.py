@@ -36,7 +36,7 @@ def calls(monkeypatch: pytest.MonkeyPatch) -> Any:
 
 @pytest.fixture
 def chaos() -> Chaos:
-    cluster = MagicMock(ceiling=Impact.DISRUPT)
+    cluster = MagicMock(ceiling=Impact.DISRUPT, bound_namespace="")
     test = MagicMock(chaos=ChaosState(), judge=Judge(), attempt=None)
     test.ready_namespaces.return_value = ["test-1"]
     return Chaos(cluster, test)

@@ -15,7 +15,7 @@ from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.experiments.faults.abort import Abort
 from pytest_k8sha.experiments.faults.experiment import Aborted
-from pytest_k8sha.experiments.faults.runner import Trial
+from pytest_k8sha.experiments.faults.runner import ExperimentRunner
 from pytest_k8sha.experiments.faults.spec import experiment_spec
 from pytest_k8sha.experiments.probes.availability import Probe, availability
 from pytest_k8sha.experiments.probes.outage import Fault
@@ -67,6 +67,7 @@ def seen(path: Path, objective: str | None) -> Probe:
             )
         )
     probe.began = 100.0
+    probe.halt()
     return probe
 
 
@@ -89,7 +90,7 @@ def test_what_was_seen_of_a_stopped_trial_is_kept(
     probe.faults += [Fault("stop", 103.0, 103.1, 105.0)] * made
     with (
         pytest.raises(Aborted, match="enough") as stopped,
-        Trial(none, [STOP]).judging(probe, judge),
+        ExperimentRunner(none, [STOP]).judging(probe, judge),
     ):
         raise Aborted("enough")
     assert [len(line["faults"]) for line in judge.timelines] == [int(made)]

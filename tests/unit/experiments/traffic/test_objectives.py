@@ -19,7 +19,7 @@ from pytest_k8sha.core.assertions import blocks
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.experiments.probes.fault_events import announced
-from pytest_k8sha.experiments.traffic import traffic
+from pytest_k8sha.experiments.traffic import block, traffic
 from pytest_k8sha.experiments.traffic.destination import Destination, TrafficSpec
 from pytest_k8sha.plugin.output.objective_lines import objective_lines
 
@@ -56,8 +56,8 @@ class Shop(ThreadingHTTPServer):
         eventually(lambda: not self.errors_left)
 
     @contextmanager
-    def fault(self, errors: float) -> Iterator[None]:
-        with announced("east", "the shop is closed") as event:
+    def fault(self, errors: float, name: str = "the shop is closed") -> Iterator[None]:
+        with announced("east", name) as event:
             event.is_block = True
             self.errors_left = errors
             event.injected()
@@ -74,7 +74,7 @@ class Shop(ThreadingHTTPServer):
 
 @pytest.fixture
 def shop(monkeypatch: pytest.MonkeyPatch) -> Iterator[Shop]:
-    monkeypatch.setattr(traffic, "PROPAGATION", 0.0)
+    monkeypatch.setattr(block, "PROPAGATION", 0.0)
     with Shop() as server:
         threading.Thread(target=server.serve_forever, args=(0.05,)).start()
         yield server
@@ -116,6 +116,41 @@ def test_errors_of_the_failback_are_a_second_outage(shop: Shop) -> None:
     takeover, failback = shop.judge.timelines[0]["faults"]
     assert users.recovery < failback["start"] - takeover["start"]
     assert math.isfinite(users.downtime)
+
+
+def test_an_inner_fault_has_its_own_recovery_and_its_own_failback(shop):
+    with shop.traffic("recovery <= 20s", rate=10), shop.fault(errors=0, name="outer"):
+        clock.pause(1.5)
+        with shop.fault(errors=3, name="inner"):
+            pass
+        shop.fail(2)
+
+    faults = shop.judge.timelines[0]["faults"]
+    outer, inner, _ = faults
+    assert [fault["name"] for fault in faults] == ["outer", "inner", "the fault is undone (inner)"]
+    assert outer["start"] < inner["start"] < inner["undone"] < outer["undone"]
+    assert shop.verdicts() == ["passed"]
+
+
+def test_errors_after_the_outer_undo_are_not_those_of_the_inner(shop):
+    with shop.traffic(rate=10) as users:
+        with shop.fault(errors=0, name="outer"), shop.fault(errors=0, name="inner"):
+            pass
+        shop.fail(2)
+
+    names = [fault["name"] for fault in shop.judge.timelines[0]["faults"]]
+    assert names == ["outer", "inner", "the fault is undone (outer)"]
+    assert math.isfinite(users.recovery)
+
+
+def test_an_outage_that_only_the_inner_undo_ends_fails(shop):
+    with (
+        pytest.raises(AssertionError, match=r"had not recovered .*\(inner\)"),
+        shop.traffic("recovery <= 1s", rate=20),
+        shop.fault(errors=0, name="outer"),
+        shop.fault(math.inf, name="inner"),
+    ):
+        pass
 
 
 def test_errors_before_the_first_fault_count(shop: Shop) -> None:
@@ -228,6 +263,15 @@ def test_printing_the_results_does_not_accept_failed_requests(shop):
     with shop.traffic() as users:
         shop.fail(1)
     print(f"{users.failed} requests failed")  # noqa: T201
+
+    with pytest.raises(AssertionError):
+        end_test()
+
+
+def test_printing_the_results_of_a_probe_does_not_accept_them_either(shop):
+    with pytest_k8sha.availability(shop.url, rate=5) as probe:
+        shop.fail(1)
+    print(probe.outage().failed)  # noqa: T201
 
     with pytest.raises(AssertionError):
         end_test()

@@ -7,11 +7,11 @@ import pytest
 from pytest_k8sha import Inconclusive, Judge
 from pytest_k8sha.experiments.probes.availability import availability
 from pytest_k8sha.experiments.probes.fault_events import FaultEvent
+from pytest_k8sha.experiments.probes.fault_scope.watch import FaultWatch
 from pytest_k8sha.experiments.probes.outage import Fault
-from pytest_k8sha.experiments.probes.recovery_watch import RecoveryWatch
 from pytest_k8sha.experiments.probes.sample import RequestOutcome, Sample
+from pytest_k8sha.experiments.traffic.block import MeasuredBlock
 from pytest_k8sha.experiments.traffic.traffic import TrafficResult
-from pytest_k8sha.experiments.traffic.users import TrafficStats
 
 
 def result_of(answers: list[str]) -> TrafficResult:
@@ -25,9 +25,9 @@ def result_of(answers: list[str]) -> TrafficResult:
     probe = availability("http://127.0.0.1/", rate=10, objective="recovery <= 3s")  # never started
     probe.samples = lambda: samples
 
-    watch = RecoveryWatch(probe, only_blocks=True)
-    watch.mark(FaultEvent("east", Fault("east is lost", 1.0, 7.0), loses_cluster=True))
-    return TrafficResult("service/shop", watch, TrafficStats("service/shop", 10), "west", Judge())
+    block = MeasuredBlock(probe, "service/shop", FaultWatch(), only_blocks=True)
+    block.follower.mark(FaultEvent("east", Fault("east is lost", 1.0, 7.0), loses_cluster=True))
+    return TrafficResult(block, "west", Judge())
 
 
 def test_recovery_counts_from_the_last_answer_of_the_primary() -> None:

@@ -11,6 +11,7 @@ from pytest_k8sha.core.errors import Inconclusive, UsageError
 from pytest_k8sha.experiments.probes.objective import Objective
 from pytest_k8sha.experiments.probes.outage import Fault, Outage
 from pytest_k8sha.experiments.probes.sample import RequestOutcome, Sample
+from pytest_k8sha.experiments.traffic.block import MeasuredBlock
 from pytest_k8sha.experiments.traffic.traffic import TrafficResult
 from pytest_k8sha.experiments.traffic.users import TrafficStats
 
@@ -27,10 +28,12 @@ def outage(course: str, broken: str = "") -> Outage:
 
 def end_block(users: TrafficStats, samples: Outage) -> None:
     """Ends a block of traffic that has measured these samples, without a report."""
-    watch = Mock(events=[], doubt="")
-    watch.probe.outage.return_value = samples
+    probe = Mock()
+    probe.outage.return_value = samples
+    result = TrafficResult(MeasuredBlock(probe, "service/shop", Mock()), "", Mock())
+    result.users = users
     with patch.object(TrafficResult, "_report"):
-        TrafficResult("service/shop", watch, users, "", Mock()).conclude("")
+        result.conclude("")
 
 
 @pytest.mark.parametrize(
@@ -44,7 +47,7 @@ def end_block(users: TrafficStats, samples: Outage) -> None:
 )
 def test_incomplete_traffic_has_no_figures(samples: Outage, reason: str) -> None:
     """The end of the block raises, and so does each figure for a test that caught that."""
-    users = TrafficStats("service/shop", 20)
+    users = TrafficStats("service/shop", 20, Mock())
     with pytest.raises(Inconclusive, match=reason):
         end_block(users, samples)
     with pytest.raises(Inconclusive, match=reason):
@@ -65,7 +68,7 @@ def test_incomplete_traffic_has_no_figures(samples: Outage, reason: str) -> None
 )
 def test_incomplete_traffic_meets_no_objective(samples: Outage, objective: str) -> None:
     """An outage that misses the objective may lie in the time without requests."""
-    users = TrafficStats("service/shop", 20)
+    users = TrafficStats("service/shop", 20, Mock())
     with pytest.raises(Inconclusive):
         end_block(users, replace(samples, objective=Objective.parse(objective)))
     with pytest.raises(Inconclusive):
@@ -74,7 +77,7 @@ def test_incomplete_traffic_meets_no_objective(samples: Outage, objective: str) 
 
 def test_a_gap_that_the_objective_allows_as_downtime_passes() -> None:
     """The objective holds even if the service was down throughout the gap. The count of failures is still unknown."""
-    users = TrafficStats("service/shop", 20)
+    users = TrafficStats("service/shop", 20, Mock())
     samples = outage("." * 200 + "?" * 21 + "." * 200)
     end_block(users, replace(samples, objective=Objective.parse("downtime <= 2s")))
     with pytest.raises(Inconclusive):
@@ -83,7 +86,7 @@ def test_a_gap_that_the_objective_allows_as_downtime_passes() -> None:
 
 def test_failures_are_counted_and_described() -> None:
     """Only after the block: before its end, requests that will fail are under way."""
-    users = TrafficStats("service/shop", 20)
+    users = TrafficStats("service/shop", 20, Mock())
     with pytest.raises(UsageError, match="after the with block"):
         _ = users.failed
     users._conclude(outage("." * 20 + "x.x?" + "." * 20))
@@ -94,7 +97,7 @@ def test_failures_are_counted_and_described() -> None:
 @pytest.mark.parametrize("bounded", [False, True])
 def test_an_outage_that_the_test_ended_has_no_length(bounded: bool) -> None:
     """A service with all its pods in the lost zone must not pass because the zone came back soon."""
-    users = TrafficStats("service/shop", 20)
+    users = TrafficStats("service/shop", 20, Mock())
     samples = outage("." * 20 + "x" * 20 + "." * 60)
     unrecovered = () if bounded else (replace(samples.faults[0], undone=2.5),)
     users._conclude(replace(samples, unrecovered=unrecovered))

@@ -5,12 +5,12 @@ The suites judge their probes themselves, and use `pytest_k8sha.experiments.prob
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable
 from dataclasses import replace
+from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self
 
-from pytest_k8sha.core import clock
 from pytest_k8sha.core.assertions import blocks, caller
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
@@ -19,17 +19,13 @@ from pytest_k8sha.experiments.probes.availability import SETTLE, Probe
 from pytest_k8sha.experiments.probes.availability import availability as plain_probe
 from pytest_k8sha.experiments.probes.fault_events import measured_test, observing
 from pytest_k8sha.experiments.probes.fault_scope.watch import FaultWatch
-from pytest_k8sha.experiments.probes.recovery_watch import (
-    PROPAGATION,
-    RECOVERY_UNDER_FAULT,
-    RecoveryWatch,
-)
 from pytest_k8sha.experiments.probes.summary import summary
+from pytest_k8sha.experiments.traffic.block import MeasuredBlock
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.safety.journal import Journal
     from pytest_k8sha.core.verdicts.judge import Judge
-    from pytest_k8sha.experiments.probes.outage import Judgement, Outage
+    from pytest_k8sha.experiments.probes.outage import Outage
     from pytest_k8sha.experiments.probes.sample import Sample
     from pytest_k8sha.experiments.probes.target import Target
 
@@ -42,54 +38,40 @@ class _EnforcedProbe(Probe):
     _verdict: Verdict | None = None
     """What `judge` has reported."""
     _is_asserted = False
-    _was_read = False
-    """Whether the test has looked at the results itself."""
-    _crashes: Sequence[str] = ()
+    _doubt = ""
+
+    @cached_property
+    def _block(self) -> MeasuredBlock:
+        return MeasuredBlock(self, self.name, FaultWatch(), only_blocks=True)
 
     def __enter__(self) -> Self:
         blocks.note_entered(self)
         super().__enter__()
 
-        self._fault_watch = FaultWatch()
-        if self.objective is not None:
-            self._stack.enter_context(self._fault_watch.running())
-
-        self._watch = RecoveryWatch(self, only_blocks=True)
-        self._stack.enter_context(observing(self._watch))
+        # Without an objective, nothing depends on the changes in the clusters.
+        following = self._block.running() if self.objective else observing(self._block.follower)
+        self._stack.enter_context(following)
         return self
 
     def __exit__(self, *exception: object) -> None:
+        block = self._block
         was_interrupted = any(part is not None for part in exception)
         awaits_verdict = self.objective is not None and self._verdict is None
         try:
             if awaits_verdict and not (was_interrupted or self.is_halted):
-                self._await_effects()
+                block.await_rollouts()
+                if self.faults or measured_test.needs_fault:
+                    block.await_effects(block.driver.last_change())
         finally:
             super().__exit__(*exception)
 
-        self._watch.mark_failbacks()
-        self._doubt = enforcement.INTERRUPTED if was_interrupted else self._watch.doubt
-        if self.objective is None:
-            if measured_test.needs_fault and not was_interrupted:
-                blocks.check_at_end(self._check_unread)
-            return
-
-        self._doubt = self._doubt or enforcement.missing_fault(
-            self.target.name, self.outage(), self._fault_watch, is_url=True
-        )
-        blocks.check_at_end(self._enforce, self._timelines)
-
-    def _await_effects(self) -> None:
-        """Keeps the probe running until the rollouts of the block have ended, and the target answers steadily."""
-        if not self._watch.has_missed_a_limit():
-            self._fault_watch.await_rollouts()
-
-        since = self.faults[-1].end if self.faults else self.began
-        if self.faults:
-            clock.pause(max((since or 0.0) + PROPAGATION - clock.now(), 0.0))
-        if self.faults or measured_test.needs_fault:
-            self._watch.await_steady(since or 0.0, RECOVERY_UNDER_FAULT)
-        self._crashes = self._fault_watch.crashes()
+        block.driver.mark_failbacks()
+        if self.objective is not None:
+            self._doubt = enforcement.INTERRUPTED if was_interrupted else ""
+            block.look_for_fault(is_url=True)
+            blocks.check_at_end(self._enforce, self._timelines)
+        elif measured_test.needs_fault and not was_interrupted:
+            blocks.check_at_end(block.check_unread)
 
     def judge(
         self, judge: Judge, subject: object = "", *, name: str = "", about: object = None
@@ -98,25 +80,24 @@ class _EnforcedProbe(Probe):
         self._verdict = self.outage().verdict()
 
     def await_recovery(self, timeout: float = 60.0) -> None:
-        self._was_read |= caller.is_direct()
+        if caller.is_direct():
+            self._block.note_read("await_recovery")
         super().await_recovery(timeout)
 
     def samples(self) -> list[Sample]:
-        self._was_read |= caller.is_direct()
+        if caller.is_direct():
+            self._block.note_read("samples")
         return super().samples()
 
     def outage(self) -> Outage:
-        self._was_read |= caller.is_direct()
+        if caller.is_direct():
+            self._block.note_read("outage")
         outage = super().outage()
         return replace(outage, on_verdict=lambda: self._note_verdict(outage))
 
     def _note_verdict(self, outage: Outage) -> None:
         if caller.is_asserting_equality() and outage.verdict() is not Verdict.PASSED:
             self._is_asserted = True
-
-    def _check_unread(self) -> None:
-        if not self._was_read:
-            enforcement.require_no_failures(self.target.name, self.outage())
 
     def _enforce(self) -> None:
         # A test that asserts the verdict itself may expect a failure.
@@ -126,21 +107,18 @@ class _EnforcedProbe(Probe):
         # A pass from inside the block does not cover the requests that followed it.
         if self._verdict in {None, Verdict.PASSED}:
             outage = self.outage()
-            enforcement.enforce(self.target.name, outage, self._judgements(outage))
-
-    def _judgements(self, outage: Outage) -> list[Judgement]:
-        return enforcement.evaluate(outage, self._doubt) + enforcement.judge_crashes(self._crashes)
+            enforcement.enforce(self.name, outage, self._block.judgements(outage, self._doubt))
 
     def _timelines(self) -> list[dict[str, Any]]:
         outage = self.outage()
         if self._verdict is not None and self._verdict is outage.verdict():
             return []  # the judge has it
 
-        return [summary(self, outage, self.target.name, self._judgements(outage))]
+        return [summary(self, outage, self.name, self._block.judgements(outage, self._doubt))]
 
 
 def availability(
-    target: str | Target,
+    target: str | Target | Callable[[], object],
     *,
     rate: float = 20.0,
     timeout: float = 1.0,
@@ -158,10 +136,11 @@ def availability(
             with probe.fault("the server is restarted"):
                 restart_server()
 
-    ``target`` is a `Target`, or a URL that one accepts. For a Service, use `Cluster.traffic`. ``objective`` is, for
-    example, ``downtime <= 5s, error_rate < 0.1%``. Unless it is met, the running test fails when it ends. It is
-    inconclusive if nothing happened during the block: no fault, no change in a cluster of the test, and no outage.
-    Without an objective, one failed request fails the test, unless the test reads the results or awaits the recovery.
+    ``target`` is a `Target`, a URL that one accepts, or a [function](fault-injection.md#your-own-client). For a
+    Service, use `Cluster.traffic`. ``objective`` is, for example, ``downtime <= 5s, error_rate < 0.1%``. Unless it is
+    met, the running test fails when it ends. It is inconclusive if nothing happened during the block: no fault, no
+    change in a cluster of the test, and no outage. Without an objective, one failed request fails the test, unless the
+    test reads the results or awaits the recovery. Printing them does not count.
 
     ``settle`` is the timeout for the first success; 0 does not wait. ``samples`` is a file to keep the samples in, one
     per line; without it they are discarded when the probe ends. ``journal`` records the probe's process.
@@ -178,7 +157,7 @@ def availability(
     """
     if isinstance(target, str) and target.lower().startswith(("service/", "services/", "svc/")):
         raise UsageError(
-            "availability takes a URL, not the name of a Service",
+            "availability takes a URL or a function, not the name of a Service",
             value=target,
             remedy=f'write `with cluster.traffic("{target}", objective=…):`',
         )
