@@ -334,12 +334,25 @@ class Outage:
         first_answer = min(sample.done for sample in successes)
         return Interval(lo, max(lo, first_answer - fault.start))
 
+    def before(self, moment: float) -> list[Sample]:
+        """Returns the samples that show the service before a fault at ``moment``.
+
+        The fault may have broken a request that was in flight. One that had already hung for `STEADY_SECONDS` shows an
+        earlier outage.
+
+        :meta private:
+        """
+
+        def is_broken_by_fault(sample: Sample) -> bool:
+            return sample.failed and moment - STEADY_SECONDS < sample.sent and moment < sample.done
+
+        earlier = [s for s in self.samples if (s.sent or s.scheduled) <= moment]
+        return [sample for sample in earlier if not is_broken_by_fault(sample)]
+
     def _successes_after(self, fault: Fault) -> list[Sample]:
         """Returns the successes from the recovery from a fault on; empty if there was none."""
         for until in sorted(other.start for other in self.faults if other.start > fault.start):
-            # The next fault may have broken a request that was in flight when it began.
-            own = [s for s in self.samples if (s.sent if s.ok else s.done or s.scheduled) <= until]
-            successes = steady(own, fault.start, stable=self.stable)
+            successes = steady(self.before(until), fault.start, stable=self.stable)
             if successes:
                 return successes
 

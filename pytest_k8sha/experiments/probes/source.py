@@ -116,8 +116,9 @@ class Source:
         latest = sent[-math.ceil(self.rate) :]
         failures = [sample for sample in latest if sample.failed]
         if failures:
-            cause = f"{failures[-1].outcome} {failures[-1].detail}".strip()
-            return f"{len(failures)} of the last {len(latest)} requests failed ({cause})"
+            last = failures[-1]
+            cause = f"{last.outcome} ({last.detail})" if last.detail else last.outcome
+            return f"{len(failures)} of the last {len(latest)} requests failed: {cause}"
 
         failed = sum(sample.failed for sample in sent)
         if failed:

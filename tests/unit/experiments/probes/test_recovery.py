@@ -105,3 +105,12 @@ def test_a_run_that_may_be_chance_gives_no_upper_bound():
     outage = Outage(samples("." * 10 + "x...." * 10 + "." * 15), [Fault("kill", 101, 101)])
 
     assert outage.recovery.hi == math.inf
+
+
+def test_requests_that_already_hung_before_the_next_fault_belong_to_the_first():
+    """The first fault takes effect after 2 s. The requests hang for 10 s, and the second fault comes meanwhile."""
+    course = samples("." * 20 + "x" * 60 + "." * 20)
+    hanging = [s._replace(done=s.sent + 10) if s.failed else s for s in course]
+    first, second = Fault("first", 100, 100), Fault("second", 107, 107)
+
+    assert 8 in Outage(hanging, [first, second]).recovery_of(first)
