@@ -38,6 +38,7 @@ from pytest_k8sha.core.model import Impact
 if TYPE_CHECKING:
     from pytest_k8sha.api.backups import NamespaceBackup
     from pytest_k8sha.api.chaos import Chaos
+    from pytest_k8sha.api.network import Peer
     from pytest_k8sha.clusters.kube.resources import Resource
     from pytest_k8sha.clusters.verbs.references import Reference
     from pytest_k8sha.core.assertions.answers import ReachResult, YesOrNo
@@ -579,6 +580,98 @@ class Cluster(ConnectedCluster):
         return self._node_block(
             "cpu_flooded", reference, namespace, lambda nodes: nodes.flooded(engine)
         )
+
+    def partitioned(
+        self,
+        reference: Reference | Cluster | None = None,
+        namespace: str = "",
+        *,
+        members: Members | None = None,
+        peer: Peer | None = None,
+        direction: str = "both",
+        accept: Collection[str] = (),
+    ) -> AbstractContextManager[list[str]]:
+        """Drops the packets between two sides during the block, and yields the names of the first side's pods or
+        nodes. Clients still reach both::
+
+            with cluster.partitioned("statefulset/db", members="leader"):  # from the other members
+                pass
+            with cluster.partitioned("statefulset/db", members="leader", peer=["statefulset/db", "apiserver"]):
+                pass
+            with cluster.partitioned("deployment/api", peer="statefulset/db", direction="egress"):
+                pass
+            with cluster.partitioned("zone/zone-b"):  # from the other zones
+                pass
+
+        Both sides are workloads or pods, zones, or clusters, as in ``east.partitioned(peer=west)``. Zones and clusters
+        need kind. ``peer`` can be a list, and ``"apiserver"`` is the Kubernetes API server. Without ``peer``, the other
+        side is the other members; if all are targets, each loses each other. ``members`` defaults to one for a
+        partition between members, and otherwise to all. ``direction`` is ``"ingress"`` for the packets that the first
+        side receives, or ``"egress"`` for those that it sends.
+
+        A pod that replaces another takes its side, and gets the fault about a second after it starts.
+        """
+        fields = {"action": "partition", "direction": direction, "accept": accept}
+        return self._network_fault("partitioned", reference, namespace, members, peer, fields)
+
+    def delayed(
+        self,
+        reference: Reference | Cluster,
+        latency: str,
+        namespace: str = "",
+        *,
+        members: Members | None = None,
+        peer: Peer | None = None,
+        direction: str = "both",
+        accept: Collection[str] = (),
+    ) -> AbstractContextManager[list[str]]:
+        """Delays each packet between two sides by ``latency``, and keeps their order. The sides are those of
+        `partitioned`::
+
+            with cluster.delayed("statefulset/broker", "100ms"):  # a round trip takes 200 ms longer
+                cluster.kill("statefulset/broker")
+
+        It needs no netem, but starts a privileged pod on each node, as `break_calls` does. Nested delays add up.
+        """
+        fields = {"action": "delay", "latency": latency, "direction": direction, "accept": accept}
+        return self._network_fault("delayed", reference, namespace, members, peer, fields)
+
+    def packets_lost(
+        self,
+        reference: Reference | Cluster,
+        share: str,
+        namespace: str = "",
+        *,
+        members: Members | None = None,
+        peer: Peer | None = None,
+        direction: str = "both",
+        accept: Collection[str] = (),
+    ) -> AbstractContextManager[list[str]]:
+        """Drops a ``share`` of the packets in each direction at random. Otherwise it is like `delayed`::
+
+            with cluster.packets_lost("deployment/api", "20%", peer="statefulset/db"):
+                pass
+
+        A share below about 0.2% is too small to be measured reliably.
+        """
+        fields = {"action": "loss", "loss": share, "direction": direction, "accept": accept}
+        return self._network_fault("packets_lost", reference, namespace, members, peer, fields)
+
+    def _network_fault(
+        self,
+        verb: str,
+        reference: Reference | Cluster | None,
+        namespace: str,
+        members: Members | None,
+        peer: Peer | None,
+        fields: dict[str, Any],
+    ) -> AbstractContextManager[list[str]]:
+        from pytest_k8sha.api import network
+
+        self._test().permit(self, verb, Impact.DISRUPT)
+        workload_of = partial(self._members_of, namespace=namespace)
+        block = network.injected(self, verb, workload_of, reference, members, peer, **fields)
+        return must_enter(f"cluster.{verb}", block)
 
     @contextmanager
     def _pod_fault(

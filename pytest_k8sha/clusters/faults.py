@@ -80,18 +80,25 @@ class JournalledFaults:
         self.provider.start_kubelet(node)
         self.end(f"kubelet of {node}")
 
-    def partition(self, node: str, pod: str, addresses: Sequence[Address]) -> None:
-        self.begin(f"network of {node} {pod}")
-        cast("SupportsPartitions", self.provider).partition(node, pod, addresses)
+    def partition(
+        self,
+        node: str,
+        pod: str,
+        addresses: Sequence[Address],
+        name: str = "",
+        direction: str = "both",
+    ) -> None:
+        self.begin(f"network of {node} {pod}{name}")
+        cast("SupportsPartitions", self.provider).partition(node, pod, addresses, name, direction)
         if not pod:
             self._injected.append(InjectedFault([ObjectRef("Node", node)]))
 
     def reaches(self, node: str, pod: str, addresses: Sequence[Address]) -> list[Address]:
         return cast("SupportsPartitions", self.provider).reaches(node, pod, addresses)
 
-    def rejoin(self, node: str, pod: str) -> None:
-        cast("SupportsPartitions", self.provider).rejoin(node, pod)
-        self.end(f"network of {node} {pod}")
+    def rejoin(self, node: str, pod: str, name: str = "") -> None:
+        cast("SupportsPartitions", self.provider).rejoin(node, pod, name)
+        self.end(f"network of {node} {pod}{name}")
 
     # Containers
 

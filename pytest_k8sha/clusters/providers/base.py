@@ -230,7 +230,7 @@ class SupportsProcesses(Protocol):
 @dataclass(frozen=True)
 class Address:
     """The other side of a partition. ``port`` is a TCP port for measuring the effect. With ``only_port`` only that port
-    is blocked, and otherwise the whole IP address."""
+    is blocked, and otherwise the whole IP address or CIDR."""
 
     ip: str
     port: int
@@ -243,13 +243,21 @@ class Address:
 class SupportsPartitions(Protocol):
     """`Faults` of a cluster with the capability ``faults:partitions``. ``pod`` is a UID, or empty for the node."""
 
-    def partition(self, node: str, pod: str, addresses: Sequence[Address]) -> None:
-        """Drops the packets to and from the addresses, until `rejoin` or `Faults.heal`."""
+    def partition(
+        self,
+        node: str,
+        pod: str,
+        addresses: Sequence[Address],
+        name: str = "",
+        direction: str = "both",
+    ) -> None:
+        """Drops the packets from (``ingress``) and to (``egress``) the addresses, until `rejoin` or `Faults.heal`.
+        It replaces the partition with the same ``name``, and leaves others alone."""
 
     def reaches(self, node: str, pod: str, addresses: Sequence[Address]) -> list[Address]:
         """Returns the addresses that answer a TCP connection. A refusal is an answer."""
 
-    def rejoin(self, node: str, pod: str) -> None:
+    def rejoin(self, node: str, pod: str, name: str = "") -> None:
         """Idempotent, and does nothing if the pod is gone."""
 
 

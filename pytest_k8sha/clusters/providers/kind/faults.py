@@ -120,14 +120,21 @@ class KindFaults:
     def remove_container(self, node: str, container: str) -> None:
         self._inside.remove(self._node(node).name, container)
 
-    def partition(self, node: str, pod: str, addresses: Sequence[Address]) -> None:
-        self._partitions.partition(self._node(node).name, pod, addresses)
+    def partition(
+        self,
+        node: str,
+        pod: str,
+        addresses: Sequence[Address],
+        name: str = "",
+        direction: str = "both",
+    ) -> None:
+        self._partitions.partition(self._node(node).name, pod, addresses, name, direction)
 
     def reaches(self, node: str, pod: str, addresses: Sequence[Address]) -> list[Address]:
         return self._partitions.reaches(self._node(node).name, pod, addresses)
 
-    def rejoin(self, node: str, pod: str) -> None:
-        self._partitions.rejoin(self._node(node).name, pod)
+    def rejoin(self, node: str, pod: str, name: str = "") -> None:
+        self._partitions.rejoin(self._node(node).name, pod, name)
 
     def stop(self, component: str, member: int = 0) -> None:
         """Stops a component gracefully by moving its manifest away, and kills it if it does not exit in time."""

@@ -20,8 +20,9 @@ from pytest_k8sha.core.kubernetes.well_known_labels import CONTROL_PLANE, ZONE
 from pytest_k8sha.experiments.faults import preflight
 from pytest_k8sha.experiments.faults.engine import Candidates, Observation, Plan, Target
 from pytest_k8sha.experiments.faults.engines.blocking_budgets import Blockage, BlockingBudgets
-from pytest_k8sha.experiments.faults.engines.partition import api_endpoints, provider_partitions
 from pytest_k8sha.experiments.faults.engines.pods import evict
+from pytest_k8sha.experiments.faults.network.filters import require_provider_partitions
+from pytest_k8sha.experiments.faults.network.sides import api_endpoints
 from pytest_k8sha.experiments.faults.spec import ExperimentSpec, experiment_spec
 from pytest_k8sha.models.nodes import node_roles
 
@@ -97,7 +98,7 @@ class NodesEngine:
 
         matching = [node for node in nodes if _fits(node, selection)]
         if order.spec.action == "partition":
-            provider_partitions(self._cluster)  # raises if the provider has none
+            require_provider_partitions(self._cluster)
             if any(node_roles.is_control_plane(node) for node in matching):
                 raise UsageError(
                     f"{order.name}: a control plane node cannot be partitioned from its own API server"
@@ -159,9 +160,9 @@ class NodesEngine:
                 case "stop-kubelet":
                     self._cluster.faults.stop_kubelet(target.name)
                 case "partition":
-                    provider_partitions(self._cluster).partition(
-                        target.name, "", api_endpoints(self._cluster)
-                    )
+                    addresses = api_endpoints(self._cluster)
+                    direction = plan.order.spec.direction
+                    self._cluster.faults.partition(target.name, "", addresses, "", direction)
                 case "cordon" | "drain":
                     self._cordon(target.name)
                 case _:
@@ -205,9 +206,7 @@ class NodesEngine:
             case "stop-kubelet":
                 plan.undo_each(lambda target: self._cluster.faults.start_kubelet(target.name))
             case "partition":
-                plan.undo_each(
-                    lambda target: provider_partitions(self._cluster).rejoin(target.name, "")
-                )
+                plan.undo_each(lambda target: self._cluster.faults.rejoin(target.name, ""))
             case _:  # API requests only, so this works without a provider
                 plan.undo_each(lambda target: self._uncordon(target.name))
 

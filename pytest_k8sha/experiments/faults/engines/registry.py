@@ -12,10 +12,11 @@ from pytest_k8sha.experiments.faults.engines.cluster import ClusterEngine
 from pytest_k8sha.experiments.faults.engines.control_plane import MembersEngine
 from pytest_k8sha.experiments.faults.engines.flood import FloodEngine
 from pytest_k8sha.experiments.faults.engines.nodes import NodesEngine
-from pytest_k8sha.experiments.faults.engines.partition import PartitionEngine
 from pytest_k8sha.experiments.faults.engines.pods import PodsEngine
 from pytest_k8sha.experiments.faults.engines.power_loss import PowerLossEngine
 from pytest_k8sha.experiments.faults.engines.stopped_pods import StoppedPodsEngine
+from pytest_k8sha.experiments.faults.network.engine import NetworkEngine
+from pytest_k8sha.experiments.faults.spec import NETWORK_ACTIONS
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
@@ -43,20 +44,24 @@ def engine_for(
     cluster: ConnectedCluster,
     experiment: ExperimentSpec,
     extra_engines: Engines = MappingProxyType({}),
+    *,
+    clusters: Mapping[str, ConnectedCluster] = MappingProxyType({}),
 ) -> ChaosEngine:
     """Returns a new engine for the experiment::
 
         spec = experiment_spec("lose-a-node", "stop", nodes={"count": 1}, hold="20s")
         Experiment(cluster, spec, engine_for(cluster, spec)).run()
 
-    ``extra_engines`` adds engines by API group, as the ``pytest_k8sha_chaos_engines`` hook does.
+    ``extra_engines`` adds engines by API group, as the ``pytest_k8sha_chaos_engines`` hook does. ``clusters`` are those
+    that a network fault can name as its other side.
 
     Raises `NotEvaluated` if no engine handles the API group of the manifest.
     """
     spec = experiment.spec
-    # A partition selects its targets with the block `pods`, but has an engine of its own.
-    if spec.other_side is not None:
-        return PartitionEngine(cluster)
+    # Without another side, a partition of nodes only cuts their kubelets off from the API server.
+    is_between_nodes = spec.nodes and (spec.other_side or spec.action != "partition")
+    if spec.action in NETWORK_ACTIONS and (spec.pods or is_between_nodes):
+        return NetworkEngine(cluster, clusters)
     if (spec.block, spec.action) in _ENGINES_OF_ACTIONS:
         return _ENGINES_OF_ACTIONS[spec.block, spec.action](cluster)
     if spec.calls is not None:
