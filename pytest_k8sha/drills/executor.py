@@ -6,6 +6,7 @@ import threading
 from collections.abc import Callable, Collection
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from contextvars import copy_context
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -174,11 +175,12 @@ class Executor:
     def _parallel(self, location: Location, steps: list[DrillStep]) -> StepOutcome:
         with ThreadPoolExecutor(len(steps)) as pool:
             try:
-                passed = sum(
-                    pool.map(
-                        self._step, [(*location, "parallel", i) for i in range(len(steps))], steps
-                    )
-                )
+                # With the context, an experiment knows that it runs inside the fault of an enclosing step.
+                futures = [
+                    pool.submit(copy_context().run, self._step, (*location, "parallel", i), step)
+                    for i, step in enumerate(steps)
+                ]
+                passed = sum(future.result() for future in futures)
             except BaseException:
                 self._context.interrupted.set()  # the pool waits for its steps
                 raise

@@ -106,6 +106,19 @@ def check(file: Path, cluster: tuple[str, ...], fleet: Path | None, *, as_json: 
     console.say("the drill is valid; nothing was changed")
 
 
+_NOT_THE_FAULT = {
+    "action",
+    "hold",
+    "blastRadius",
+    "seed",
+    "accept",
+    "proveWithin",
+    "recoverWithin",
+    "steadyState",
+}
+"""The keys of an experiment that its title has, or that say how it is run. Any other changes what it does."""
+
+
 def _action(loaded: Drill, location: Location, step: DrillStep) -> str:
     """Describes in one line what a step does."""
     import yaml
@@ -115,8 +128,10 @@ def _action(loaded: Drill, location: Location, step: DrillStep) -> str:
     value: Any = step.model_dump(mode="json", by_alias=True, exclude_defaults=True)[step.kind]
     order = loaded.experiments.get(location)
     if order:
-        selection = order.spec.choice.model_dump(mode="json", by_alias=True, exclude_defaults=True)
+        fields = order.spec.model_dump(mode="json", by_alias=True, exclude_defaults=True)
+        selection = fields.pop(order.spec.block)
         value = {order.title: selection.get("object", {}).get("spec", selection) or "all"}
+        value |= {key: setting for key, setting in fields.items() if key not in _NOT_THE_FAULT}
     elif step.apply:
         value = [f"{obj['kind']}/{obj['metadata']['name']}" for obj in loaded.manifests[location]]
     elif step.command:

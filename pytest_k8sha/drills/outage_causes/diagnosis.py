@@ -8,7 +8,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
-from pytest_k8sha.core.errors import ApiError, K8shaError, TransportError
+from pytest_k8sha.core.errors import ApiError, ClusterLost, K8shaError, TransportError
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.kubernetes.timestamps import format_timestamp
 from pytest_k8sha.core.model import Impact
@@ -291,6 +291,10 @@ def _find_workload(namespace: Namespace, kind: str, name: str) -> Object | None:
 
 def _of_control_plane(cluster: Cluster, error: ApiError | TransportError) -> Cause:
     """Returns why the API is unavailable. Only the provider of a cluster that k8sha created knows its members."""
+    if isinstance(error, ClusterLost):
+        message = "the drill has frozen the cluster"
+        return Cause(reason="APIUnavailable", subject="Kubernetes API", message=message)
+
     with suppress(K8shaError, OSError):
         running = len(cluster.faults.running("etcd"))
         members = int(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from pathlib import Path
 
 import jsonschema
@@ -97,6 +98,45 @@ def test_drill_that_could_not_show_its_claim_is_refused(
 ) -> None:
     """Each rule names its cause."""
     with pytest.raises(FileProblems, match=message):
+        files.load(drill_file(tmp_path, body))
+
+
+@pytest.mark.parametrize(
+    ("experiment", "shown"),
+    [
+        ("action: kill, pods: {namespaces: [a], which: leader}, loseData: true", "loseData: true"),
+        ("action: stop, pods: {namespaces: [a], count: majority}", "count: majority"),
+        ("action: signal, pods: {namespaces: [a], process: db}, signal: TERM", "signal: TERM"),
+        ("action: power-loss, pods: {namespaces: [a]}", "power-loss"),
+        ("action: delay, pods: {namespaces: [a]}, latency: 100ms, direction: egress", "egress"),
+        ("action: loss, pods: {namespaces: [a]}, loss: 20%", "loss: 20%"),
+        ("action: freeze, cluster: {}", "freeze cluster"),
+    ],
+)
+def test_the_check_of_a_drill_shows_what_any_fault_does(
+    tmp_path: Path, experiment: str, shown: str
+) -> None:
+    nested = f"{{name: inner, experiment: {{{experiment}}}}}"
+    outer = "experiment: {action: cordon, nodes: {count: 1}}"
+    steps = f"steps: [{{name: outer, {outer}, during: [{nested}]}}]"
+    path = drill_file(tmp_path, f"{LOCAL}objectives: {{rto: 1m}}\nprobe: {{api: true}}\n{steps}")
+
+    result = CliRunner().invoke(app, ["drill", "check", str(path), "--json"])
+
+    assert result.exit_code == 0, result.output
+    assert shown in json.loads(result.stdout)["actions"]["1.1"]
+
+
+@pytest.mark.parametrize(
+    "experiment", ["action: power-loss, pods: {namespaces: [a]}", "action: freeze, cluster: {}"]
+)
+def test_a_fault_that_needs_the_provider_is_refused_on_an_existing_cluster(
+    tmp_path: Path, experiment: str
+) -> None:
+    cluster = "clusters: {east: {provider: context, argument: prod, ceiling: disrupt, uid: u}}"
+    body = f"{cluster}\nimpact: disrupt\nsteps: [{{name: a, experiment: {{{experiment}}}}}]"
+
+    with pytest.raises(FileProblems, match="needs a cluster that k8sha created"):
         files.load(drill_file(tmp_path, body))
 
 
