@@ -104,9 +104,10 @@ class Measure(Model):
     - pod-kill and container-kill: the pod's uid or the container's id has changed.
     - pod-failure: the pod is not ready.
     - A partition, and 100% packet loss: requests to the pod through the API server get no response.
-    - A partition with a `target`: connections between both sides to a declared TCP port fail. The container needs
-      `agnhost`, `nc`, `bash`, `python3` or `wget`.
-    - A delay of 10 ms or more without a `target`: requests through the API server are slower by half of it or more.
+    - A partition with a `target`: TCP connections between both sides get no answer. The container needs `agnhost`,
+      `nc`, `bash`, `python3` or `wget`.
+    - A delay of 20 ms or more without a `target`: requests through the API server are slower by half of it or more.
+    - Any other delay, and packet loss: TCP handshakes between both sides, from a privileged pod on the node.
     - HTTPChaos for GET requests to a path: they fail, are delayed, or get a different response.
     - TimeChaos of 3 s or more: the `Date` header of responses on the first TCP port of each container. Without that
       header, give a command. Do not use `date`, because a newly started program sees the correct time.
@@ -419,8 +420,15 @@ class ExperimentSpec(Model):
             "nodes": "node",
             "pods": "pod",
         }
-        delay = f" by {text_of(self.spec.latency)}" if self.spec.latency is not None else ""
-        return f"{self.spec.action} {subjects[self.spec.block]}{delay}"
+        spec = self.spec
+        details = [
+            f"by {text_of(spec.latency)}" if spec.latency is not None else "",
+            f"of {spec.loss:g}% of packets" if spec.loss is not None else "",
+            f"with SIG{spec.signal}" if spec.action == "signal" else "",
+            f"({spec.direction} only)" if spec.direction != "both" else "",
+            "and lose its data" if spec.lose_data else "",
+        ]
+        return " ".join(filter(None, [spec.action, subjects[spec.block], *details]))
 
 
 class OpenEndedSpec(ExperimentSpec):
