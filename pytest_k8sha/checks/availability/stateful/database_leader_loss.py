@@ -22,7 +22,7 @@ from pytest_k8sha.experiments.databases.failover_trial import RESPONSE_TIMEOUT, 
 from pytest_k8sha.experiments.databases.failover_verdict import judge_case
 from pytest_k8sha.experiments.databases.pod_database import PodDatabase
 from pytest_k8sha.experiments.faults.engines.containers import container_killer_of
-from pytest_k8sha.experiments.faults.engines.partition import partitioner_of
+from pytest_k8sha.experiments.faults.network.filters import partitioner_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.api.cluster import Cluster
