@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.experiments.probes import thresholds
 from pytest_k8sha.experiments.writes.data_loss.read_anomalies import Anomaly, Read, find_anomalies
+from pytest_k8sha.experiments.writes.data_loss.writer import with_load
 
 if TYPE_CHECKING:
     from pytest_k8sha.core.verdicts.judge import Judge
@@ -76,7 +77,7 @@ def _judge_endpoint(
         observation += f": {client.error}"
         code = "connected-to-replica" if client.stays_on_replica else "endpoint-not-resumed"
         rule = "applications can write again within the objective"
-        judge.failed(subject, seen=observation, rule=rule, remedy=remedy, code=code)
+        judge.failed(subject, seen=with_load(observation), rule=rule, remedy=remedy, code=code)
         return f"more than {limit:g}"
 
     thresholds.within(judge, subject, outage, limit, remedy, outage=True)

@@ -15,15 +15,20 @@ from pytest_k8sha.experiments.databases.engine import Server
 from pytest_k8sha.experiments.probes.polling import Poller
 from pytest_k8sha.experiments.writes.data_loss.read_anomalies import Read, as_bits
 from pytest_k8sha.experiments.writes.data_loss.stores import TIMEOUT, SqlRefused
-from pytest_k8sha.experiments.writes.data_loss.writes import WriteOutcome
+from pytest_k8sha.experiments.writes.data_loss.writer import LedgerWriter
+from pytest_k8sha.experiments.writes.data_loss.writes import Record, WriteOutcome
 
 if TYPE_CHECKING:
     from pytest_k8sha.experiments.databases.engine import Endpoint, Session
     from pytest_k8sha.experiments.databases.pod_database import PodDatabase
+    from pytest_k8sha.experiments.probes.sample import Sample
     from pytest_k8sha.experiments.writes.data_loss.ledger import Ledger
 
-INTERVAL = 0.25
-"""Seconds between two rounds of requests of a client."""
+RATE = 4.0
+"""Writes per second to each member, and through each endpoint."""
+
+READ_INTERVAL = 0.5
+"""Seconds between two rounds of reads from the primary."""
 
 
 def read_numbers(session: Session, client: str, table: str) -> Read:
@@ -47,21 +52,7 @@ def client_pod(database: PodDatabase, primary: str) -> str:
     )
 
 
-class _Client(Poller):
-    _session: Session
-
-    def end(self) -> None:
-        """Raises `Inconclusive` if an unexpected error has ended the client."""
-        has_failed = not self._thread.is_alive()
-        super().end()
-        self._session.close()
-        if has_failed:
-            raise Inconclusive(
-                "a client of the trial ended early, so its measurements are incomplete"
-            )
-
-
-class EndpointClient(_Client):
+class EndpointClient(LedgerWriter):
     """Writes to its own table through an endpoint, and reads the table after each write. It keeps its connection until
     that is closed or a request times out. A client of Sentinel also drops it after a refused write, and with
     ``clients_reconnect`` so does any client that has reached a replica."""
@@ -69,11 +60,10 @@ class EndpointClient(_Client):
     def __init__(
         self, database: PodDatabase, endpoint: Endpoint, pod: str, table: str, ledger: Ledger
     ) -> None:
-        super().__init__("database-client")
+        super().__init__(ledger, self, rate=RATE, threads=1)
         self.endpoint = endpoint
         self.pod = pod
         self.table = table
-        self.ledger = ledger
         self.reads: list[Read] = []
         self.error = ""
         """The error of the last write that failed."""
@@ -81,6 +71,7 @@ class EndpointClient(_Client):
         """Whether that write reached a server that is not a primary, and the client kept the connection."""
         self._database = database
         self._container = ""
+        self._outcome = WriteOutcome.OK
 
     def connect(self, primary: str) -> None:
         """Writes the first record directly to the primary. Raises `K8shaError` unless the client can read that record
@@ -89,7 +80,7 @@ class EndpointClient(_Client):
         error = Inconclusive("there is no login")
         self._container = self._container_id()
         with closing(database.session(primary)) as session:
-            self._write(session)
+            self._write_first(session)
 
         login = replace(database.login, host=self.endpoint.host, port=self.endpoint.port)
         server = Server(
@@ -99,57 +90,60 @@ class EndpointClient(_Client):
             try:
                 if not read_numbers(session, self.endpoint.name, self.table).values:
                     raise Inconclusive("it does not return what was written to the primary")
-                self._write(session)
+                self._write_first(session)
             except K8shaError as failure:
                 session.close()
                 error = Inconclusive(failure.problem)
             else:
-                self._session = session
                 return
 
         raise error
 
-    def _write(self, session: Session) -> None:
-        refusal = None
-        with self.ledger.write() as attempt:
-            try:
-                session.write(self.table, attempt.seq, attempt.payload)
-                attempt.outcome = WriteOutcome.OK
-            except SqlRefused as error:
-                attempt.outcome, refusal = WriteOutcome.FAIL, error
-
-        if refusal:
-            raise refusal
-
-    def look(self) -> float:
-        """Makes one write, and one read if it succeeds. Returns the seconds until the next round."""
+    def write(self, seq: int, payload: bytes) -> WriteOutcome:
         try:
-            self._write(self._session)
+            self._session.write(self.table, seq, payload)
+            self._outcome = WriteOutcome.OK
         except K8shaError as error:
             self.error = error.problem.partition("\n")[0]
-            is_refused = isinstance(error, SqlRefused)
-            is_sentinel = bool(self.endpoint.monitored)
-            self.stays_on_replica = (
-                is_refused and not is_sentinel and self._is_connected_to_replica()
+            self._outcome = (
+                WriteOutcome.FAIL if isinstance(error, SqlRefused) else WriteOutcome.INFO
             )
-            if is_refused and (
-                is_sentinel or (self.stays_on_replica and self._database.clients_reconnect)
-            ):
-                self.stays_on_replica = False
-                self._session.close()
-        else:
+        return self._outcome
+
+    def read(self) -> list[Record]:
+        return self._session.read(self.table)
+
+    def close(self) -> None:
+        self._session.close()
+
+    def _write_first(self, session: Session) -> None:
+        """Uses a new session. Raises `Inconclusive` unless it accepts a write."""
+        self._session = session
+        with self.ledger.write() as attempt:
+            attempt.outcome = self.write(attempt.seq, attempt.payload)
+        if attempt.outcome is not WriteOutcome.OK:
+            raise Inconclusive(self.error)
+
+    def _send(self, slot: Sample) -> None:
+        """Makes one write, and then one read if it succeeded."""
+        super()._send(slot)
+        if self._outcome is WriteOutcome.OK:
             with suppress(K8shaError):
                 self.reads.append(read_numbers(self._session, self.endpoint.name, self.table))
-        return INTERVAL
+            return
+
+        is_refused = self._outcome is WriteOutcome.FAIL
+        is_sentinel = bool(self.endpoint.monitored)
+        is_on_replica = is_refused and not is_sentinel and self._is_connected_to_replica()
+        reconnects = is_sentinel or (is_on_replica and self._database.clients_reconnect)
+        self.stays_on_replica = is_on_replica and not reconnects
+        if is_refused and reconnects:
+            self._session.close()
 
     def _is_connected_to_replica(self) -> bool:
         with suppress(K8shaError):
             return not self._session.status().primary
         return False
-
-    def has_written(self, since: float) -> bool:
-        """Whether a write that was sent after ``since`` has been acknowledged."""
-        return any(attempt.invoked > since for attempt in self.ledger.acknowledged())
 
     def was_restarted(self) -> bool:
         """Whether the container of the client has ended since `connect`. Its errors then say nothing."""
@@ -166,7 +160,7 @@ class EndpointClient(_Client):
         )
 
 
-class PrimaryReader(_Client):
+class PrimaryReader(Poller):
     """Reads all tables from the original primary. Reads count only if the server calls itself the primary before and
     after them, since a replica may lag. ``tables`` returns the tables that have records."""
 
@@ -189,4 +183,14 @@ class PrimaryReader(_Client):
                 if self._session.status().primary:
                     for table in reads:
                         self.reads.setdefault(table, []).append(reads[table])
-        return 2 * INTERVAL
+        return READ_INTERVAL
+
+    def end(self) -> None:
+        """Raises `Inconclusive` if an unexpected error has ended the reads."""
+        has_failed = not self._thread.is_alive()
+        super().end()
+        self._session.close()
+        if has_failed:
+            raise Inconclusive(
+                "a client of the trial ended early, so its measurements are incomplete"
+            )

@@ -15,21 +15,25 @@ from typing import TYPE_CHECKING, Any, Self
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, K8shaError, WaitTimeout
-from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually, wait_at_most
-from pytest_k8sha.experiments.databases.clients import EndpointClient, PrimaryReader, client_pod
+from pytest_k8sha.experiments.databases.clients import (
+    RATE,
+    EndpointClient,
+    PrimaryReader,
+    client_pod,
+)
 from pytest_k8sha.experiments.databases.endpoints import endpoints_of
 from pytest_k8sha.experiments.databases.operators import await_primary, primary_of, read_table
 from pytest_k8sha.experiments.databases.pod_database import PodDatabase, require_read_only_replicas
+from pytest_k8sha.experiments.databases.write_store import table_name
 from pytest_k8sha.experiments.probes.interval import Interval
-from pytest_k8sha.experiments.probes.measurement import Measurement
-from pytest_k8sha.experiments.writes.data_loss.ledger import Ledger
 from pytest_k8sha.experiments.writes.data_loss.read_anomalies import History, Read, as_bits
 from pytest_k8sha.experiments.writes.data_loss.split_brain import (
     AcknowledgedWrite,
     find_split_brain,
     taken,
 )
+from pytest_k8sha.experiments.writes.data_loss.writer import LedgerWriter, new_ledger, writing
 from pytest_k8sha.experiments.writes.data_loss.writes import Attempt, Record, WriteOutcome
 
 if TYPE_CHECKING:
@@ -37,9 +41,6 @@ if TYPE_CHECKING:
     from pytest_k8sha.experiments.databases.engine import Endpoint
     from pytest_k8sha.experiments.databases.operators import Database
     from pytest_k8sha.experiments.writes.data_loss.loss import Loss
-
-RATE = 4.0
-"""Writes per second to each member."""
 
 MIN_WRITES = 5
 """Writes that must be acknowledged before a fault, so that there is data to lose."""
@@ -71,15 +72,15 @@ class MemberWrites:
     name: str
     table: str
     connection: Connection | None
-    ledger: Ledger
+    writer: LedgerWriter
+
+    def sent(self) -> list[Attempt]:
+        """Returns all attempts, ordered by sequence number."""
+        return list(self.writer.ledger.attempts.values())
 
     def attempts(self) -> list[Attempt]:
-        """Returns the completed attempts, ordered by sequence number."""
-        return [
-            attempt
-            for attempt in list(self.ledger.attempts.values())
-            if attempt.settled is not None
-        ]
+        """Returns those that have ended."""
+        return [attempt for attempt in self.sent() if attempt.settled is not None]
 
     def taken(self) -> list[AcknowledgedWrite]:
         """Returns the acknowledged writes, each with its term if the database has terms."""
@@ -128,35 +129,32 @@ class ConcurrentWrites:
             require_read_only_replicas(statuses)
 
         names = self.system.members()
-        token = nonce("k8sha").replace("-", "_")
         # Only a `PodDatabase` knows its endpoints.
         database = (
             self.system if self.as_application and isinstance(self.system, PodDatabase) else None
         )
         endpoints = endpoints_of(database) if database else []
-        tables = [f"{token}_{number}" for number in range(len(names) + len(endpoints))]
+        tables = [table_name() for _ in (*names, *endpoints)]
         self._tables.enter_context(self.system.temporary_tables(tables))
-        with Measurement() as measurement:
+        with ExitStack() as stack:
             for name, table in zip(names, tables, strict=False):
-                connection = self.system.connect(name, table)
-                measurement.callback(connection.close)
-                ledger = Ledger.open(self.folder / f"{table}.jsonl")
-                self.members.append(MemberWrites(name, table, connection, ledger))
+                connection = stack.enter_context(closing(self.system.connect(name, table)))
                 # One thread: a connection is not thread-safe, and a hung member blocks only its own writer.
-                measurement.add_ledger(ledger, connection, rate=RATE, threads=1)
+                writer = stack.enter_context(writing(connection, self.folder, rate=RATE, threads=1))
+                self.members.append(MemberWrites(name, table, connection, writer))
 
             if database:
                 pod = client_pod(database, self.leader) if endpoints else ""
                 for endpoint, table in zip(endpoints, tables[len(names) :], strict=True):
-                    self._add_client(measurement, database, endpoint, pod, table)
-                self.reader = measurement.enter_context(
+                    self._add_client(stack, database, endpoint, pod, table)
+                self.reader = stack.enter_context(
                     PrimaryReader(database, self.leader, self._written_tables)
                 )
-            self._stack = measurement.pop_all()
+            self._stack = stack.pop_all()
         return self
 
     def _add_client(
-        self, stack: Measurement, database: PodDatabase, endpoint: Endpoint, pod: str, table: str
+        self, stack: ExitStack, database: PodDatabase, endpoint: Endpoint, pod: str, table: str
     ) -> None:
         """Starts a client of an endpoint in the container of ``pod``, or records why that is not possible."""
         is_named = database.named_endpoints is not None
@@ -167,7 +165,7 @@ class ConcurrentWrites:
             )
             return
 
-        ledger = stack.enter_context(closing(Ledger.open(self.folder / f"{table}.jsonl")))
+        ledger = stack.enter_context(new_ledger(self.folder))
         client = EndpointClient(database, endpoint, pod, table, ledger)
         try:
             client.connect(self.leader)
@@ -177,15 +175,16 @@ class ConcurrentWrites:
                 is_named,
             )
         else:
+            stack.callback(client.close)
             self.clients.append(stack.enter_context(client))
 
     def writes_of(self, client: EndpointClient) -> MemberWrites:
-        return MemberWrites(client.endpoint.name, client.table, None, client.ledger)
+        return MemberWrites(client.endpoint.name, client.table, None, client)
 
     def _writers(self) -> list[MemberWrites]:
         """Returns the members and endpoints that have acknowledged a write."""
         endpoints = [self.writes_of(client) for client in self.clients]
-        return [writer for writer in self.members + endpoints if _has_acknowledged(writer)]
+        return [writer for writer in self.members + endpoints if writer.taken()]
 
     def _written_tables(self) -> list[str]:
         return [writer.table for writer in self._writers()]
@@ -199,10 +198,7 @@ class ConcurrentWrites:
         ]
         for table, client_reads in recorded:
             reads.setdefault(table, []).extend(client_reads)
-        return [
-            History(w.name, list(w.ledger.attempts.values()), reads.get(w.table, []))
-            for w in self._writers()
-        ]
+        return [History(w.name, w.sent(), reads.get(w.table, [])) for w in self._writers()]
 
     def __exit__(self, *details: Any) -> None:  # noqa: PYI036 - passed on to a typed method
         self._stack.__exit__(*details)
@@ -248,7 +244,7 @@ class ConcurrentWrites:
                 return False
 
             clients = [client for client in self.clients if client.endpoint.name not in down]
-            if not all(client.has_written(since) for client in clients):
+            if not all(client.has_written_since(since) for client in clients):
                 return False
             return all(_has_responded(member, since) for member in self.members)
 
@@ -275,10 +271,7 @@ class ConcurrentWrites:
 
     def is_asked(self, since: float) -> bool:
         """Whether a write was sent to the original leader after ``since``, with or without a response."""
-        return any(
-            attempt.invoked > since
-            for attempt in list(self._original_leader.ledger.attempts.values())
-        )
+        return any(attempt.invoked > since for attempt in self._original_leader.sent())
 
     def has_responded(self, since: float) -> bool:
         """Whether the original leader has acknowledged or refused a write that was sent after ``since``."""
@@ -331,15 +324,19 @@ class ConcurrentWrites:
 
         Raises `Inconclusive` if no write was acknowledged at all, and the errors of `read_table`.
         """
-        read = self._reader()
-        losses = {}
-        for writer in self._writers():
-            invoked = clock.now()
-            records = read(writer.table)
-            values = as_bits(record.seq for record in records)
-            self._final_reads[writer.table] = Read("the final read", invoked, clock.now(), values)
-            losses[writer.name] = writer.ledger.compare(records, inject=inject)
+        read_records = self._reader()
 
+        def read(table: str) -> list[Record]:
+            invoked = clock.now()
+            records = read_records(table)
+            values = as_bits(record.seq for record in records)
+            self._final_reads[table] = Read("the final read", invoked, clock.now(), values)
+            return records
+
+        losses = {
+            each.name: each.writer.compare(partial(read, each.table), inject=inject)
+            for each in self._writers()
+        }
         if not losses:
             raise Inconclusive(f"{self.system} acknowledged no write, so none can be lost")
         return losses
@@ -423,10 +420,6 @@ def _answered(attempt: Attempt) -> bool:
 
 def _has_responded(member: MemberWrites, since: float) -> bool:
     return any(attempt.invoked > since and _answered(attempt) for attempt in member.attempts())
-
-
-def _has_acknowledged(writer: MemberWrites) -> bool:
-    return any(attempt.outcome is WriteOutcome.OK for attempt in writer.attempts())
 
 
 def _failures(writer: MemberWrites) -> list[Attempt]:

@@ -17,6 +17,7 @@ from pytest_k8sha.core.errors import Inconclusive, K8shaError, NotEvaluated, Wai
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.wait import eventually, parallel_map, wait_at_most
 from pytest_k8sha.experiments.databases import faults
+from pytest_k8sha.experiments.databases.clients import RATE
 from pytest_k8sha.experiments.databases.concurrent_writes import (
     SETTLE_TIMEOUT,
     ConcurrentWrites,
@@ -29,6 +30,9 @@ from pytest_k8sha.experiments.faults.engine import Observation
 from pytest_k8sha.experiments.faults.experiment import Blocked, Experiment
 from pytest_k8sha.experiments.faults.lock import ClusterLock
 from pytest_k8sha.experiments.probes.interval import Interval
+from pytest_k8sha.experiments.probes.source import Source
+from pytest_k8sha.experiments.traffic.driver import TrafficDriver
+from pytest_k8sha.experiments.writes.data_loss.stores import TIMEOUT
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
@@ -271,7 +275,7 @@ def _run_case(
 
             try:
                 _hold(case, threshold, verified)
-                _await_endpoints(case, verified + threshold.within + ENDPOINT_GRACE)
+                _await_recovery(case, verified + threshold.within + ENDPOINT_GRACE)
             finally:
                 case.effective = Interval(verified, clock.now())
     except K8shaError as error:
@@ -323,27 +327,32 @@ def _hold(case: Case, threshold: TrialThreshold, verified: float) -> None:
         case.services = await_write_services(database, lambda: [resumed.member])
 
 
-def _await_endpoints(case: Case, deadline: float) -> None:
-    """Keeps the fault until every endpoint accepts writes, and records those that do not by the deadline.
+def _await_recovery(case: Case, deadline: float) -> None:
+    """Keeps the fault until the writes to the new primary and through each endpoint have recovered, and records the
+    endpoints that still fail at the deadline.
 
     Undoing the fault would repair an endpoint that still waits for the old primary.
     """
+    resumed = case.resumed
+    if resumed is None or not case.clients_can_write:
+        return
 
-    def down() -> list[str]:
-        since = case.resumed.invoked if case.resumed else 0.0
-        return [
-            client.endpoint.name for client in case.writing.clients if not client.has_written(since)
-        ]
+    writes = case.writing
+    primary = next(member for member in writes.members if member.name == resumed.member)
+    driver = TrafficDriver(
+        Source(each.name, each.writer.samples, rate=RATE, timeout=TIMEOUT)
+        for each in (primary, *map(writes.writes_of, writes.clients))
+    )
+    timeout = max(deadline - clock.now(), ENDPOINT_GRACE)
+    unsteady = {source.name for source in driver.await_steady(timeout, since=resumed.invoked)}
 
-    if case.clients_can_write:
-        timeout = max(deadline - clock.now(), ENDPOINT_GRACE)
-        wait_at_most(
-            lambda: not down(),
-            goal=f"the endpoints of {case} accept writes",
-            timeout=timeout,
-            growth=1.0,
-        )
-        case.endpoints_down = down()
+    # On a busy machine, writes can succeed and still be too slow to be steady.
+    recently = clock.now() - 2 * TIMEOUT
+    case.endpoints_down = [
+        client.endpoint.name
+        for client in writes.clients
+        if client.endpoint.name in unsteady and not client.has_written_since(recently)
+    ]
 
 
 def partition_is_over(case: Case, threshold: TrialThreshold, since: float, now: float) -> bool:

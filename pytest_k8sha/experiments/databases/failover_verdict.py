@@ -16,6 +16,7 @@ from pytest_k8sha.experiments.databases.services import SERVICE_TIMEOUT, await_w
 from pytest_k8sha.experiments.faults.experiment import Blocked
 from pytest_k8sha.experiments.probes import thresholds
 from pytest_k8sha.experiments.probes.interval import Interval
+from pytest_k8sha.experiments.writes.data_loss.writer import with_load
 
 if TYPE_CHECKING:
     from pytest_k8sha.experiments.databases.failover_trial import Case
@@ -41,7 +42,7 @@ def judge_case(judge: Judge, case: Case, threshold: TrialThreshold) -> None:
     outages = judge_endpoints(judge, case, _subject(case), case.inject, threshold.within)
     row["outage for applications (s)"] = outages or UNKNOWN
     if case.problem:
-        judge.inconclusive(f"{_subject(case)}: whole again", case.problem)
+        judge.inconclusive(f"{_subject(case)}: whole again", with_load(case.problem))
 
     row["two primaries (s)"] = _judge_split_brain(judge, case)
     row["lost writes"] = _judge_loss(judge, case, case.inject)
@@ -76,7 +77,7 @@ def _judge_without_fault(judge: Judge, case: Case) -> None:
     elif isinstance(case.error, NotEvaluated):
         judge.skipped(_subject(case), case.problem)
     else:
-        judge.inconclusive(_subject(case), case.problem or "its leader was not stopped")
+        judge.inconclusive(_subject(case), with_load(case.problem or "its leader was not stopped"))
 
 
 def _judge_outage(judge: Judge, case: Case, inject: Interval, threshold: TrialThreshold) -> str:
@@ -87,7 +88,7 @@ def _judge_outage(judge: Judge, case: Case, inject: Interval, threshold: TrialTh
         rule = f"writes are accepted again within {threshold.within:g} s ({threshold.source})"
         judge.failed(
             subject,
-            seen=description,
+            seen=with_load(description),
             rule=rule,
             remedy=case.remedies.outage,
             code="writes-not-resumed",

@@ -166,7 +166,7 @@ class LedgerWriter:
         problem = (
             f"{self._subject} does not accept writes before the fault: {counts} were acknowledged"
         )
-        raise Inconclusive(_joined(problem, self.last_failure, overload()))
+        raise Inconclusive(with_load(problem, self.last_failure))
 
     def compare(
         self,
@@ -300,7 +300,7 @@ def read_back(read: Callable[[], list[Record]], timeout: float) -> list[Record]:
         )
     except WaitTimeout as error:
         problem = f"the writes could not be read back within {timeout:g} s: {error.last}"
-        raise Inconclusive(_joined(problem, overload())) from None
+        raise Inconclusive(with_load(problem)) from None
 
 
 def threads_for(rate: float, timeout: float) -> int:
@@ -308,5 +308,6 @@ def threads_for(rate: float, timeout: float) -> int:
     return min(math.ceil(1.2 * rate * timeout) + 2, MAX_THREADS)
 
 
-def _joined(*parts: str) -> str:
-    return "; ".join(filter(None, parts))
+def with_load(*parts: str) -> str:
+    """Joins the parts of a message about writes that were late, and adds the load of this machine if that is high."""
+    return "; ".join(filter(None, [*parts, overload()]))

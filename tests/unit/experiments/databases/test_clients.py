@@ -13,6 +13,7 @@ from pydantic import ValidationError
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.experiments.databases import faults
 from pytest_k8sha.experiments.databases.client_verdict import judge_endpoints, judge_reads
 from pytest_k8sha.experiments.databases.clients import EndpointClient, PrimaryReader, client_pod
@@ -177,10 +178,22 @@ class TestClients:
         client.connect("orders-0")
         demote_primary(world)
 
-        client.look()
+        with client:
+            eventually(client.samples)
 
         assert session.close.called == reconnects
         assert client.stays_on_replica == (not reconnects)
+
+    def test_read_their_own_table_after_each_write(self, database, ledger):
+        database.client_sessions = lambda *_: [database.session("orders-0")]
+        client = EndpointClient(database, SERVICE, "orders-1", TABLE, ledger)
+        client.connect("orders-0")
+
+        with client:
+            eventually(lambda: client.reads)
+
+        assert client.reads[0].values == as_bits([1, 2, 3])
+        assert client.reads[0].invoked > ledger.attempts[3].settled
 
     def test_a_read_from_the_primary_is_recorded(self, database):
         reader = PrimaryReader(database, "orders-0", lambda: [TABLE])

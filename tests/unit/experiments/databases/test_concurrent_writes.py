@@ -32,7 +32,9 @@ def member(name: str, *attempts: tuple[WriteOutcome, float, float]) -> MemberWri
     }
     terms = {"a": "00000001", "b": "00000002"}
     seat = SimpleNamespace(term=lambda _: terms[name])
-    return MemberWrites(name, name, cast(Any, seat), cast(Any, SimpleNamespace(attempts=made)))
+    return MemberWrites(
+        name, name, cast(Any, seat), SimpleNamespace(ledger=SimpleNamespace(attempts=made))
+    )
 
 
 def writing(*members: MemberWrites) -> ConcurrentWrites:

@@ -26,7 +26,10 @@ def writes(a, b, terms=("", "")):
             n: Attempt(n, "", "", n, OUTCOMES[sign], n + 0.5) for n, sign in enumerate(history)
         }
         return MemberWrites(
-            name, name, SimpleNamespace(term=lambda _: term), SimpleNamespace(attempts=attempts)
+            name,
+            name,
+            SimpleNamespace(term=lambda _: term),
+            SimpleNamespace(ledger=SimpleNamespace(attempts=attempts)),
         )
 
     return ConcurrentWrites(
