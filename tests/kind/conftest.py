@@ -11,11 +11,13 @@ import pytest
 
 from pytest_k8sha.api.cluster import Cluster
 from pytest_k8sha.clusters.providers.kind.engine import Engine
+from pytest_k8sha.experiments.calls import agents
 from tests.boundary.pods import watched
 from tests.kind import kind_clusters, plugin_rig, stateful_rig
 from tests.kind.add_ons import calico_rig, cilium_rig
 from tests.kind.chaos_mesh import mesh_rig
 from tests.kind.chaos_mesh.mesh_rig import Ground, Stage
+from tests.kind.example_project import DEBIAN_PYTHON, PYTHON
 from tests.kind.kind_clusters import Images
 from tests.matrix import Matrix
 
@@ -40,6 +42,16 @@ def engine() -> Engine:
 @pytest.fixture(scope="session")
 def images(engine: Engine) -> Images:
     return Images.of(engine)
+
+
+@pytest.fixture(scope="session")
+def proxy_image(engine: Engine, images: Images) -> str:
+    """An image with Python, for K8SHA_PROXY_IMAGE: Debian's, if none can be pulled."""
+    if not images.rigged:
+        return agents.IMAGE
+
+    engine.run("build", "--network=host", "-t", PYTHON, "-", stdin=DEBIAN_PYTHON, timeout=600)
+    return PYTHON
 
 
 @pytest.fixture(scope="session")

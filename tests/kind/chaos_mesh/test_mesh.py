@@ -101,7 +101,7 @@ def test_a_partition_between_two_workloads(stage: Stage, own: bool) -> None:
     )
     manifest = chaos("NetworkChaos", stage.space, "one", spec, **options, blastRadius="100%")
     report = stage.experiment(manifest).run()
-    assert "exit code 1" in report.effect
+    assert ("exit code 1" if own else "no answer") in report.effect
     assert [target.name for target in report.targets] == [stage.pods("one")[0]["metadata"]["name"]]
     stage.nothing_is_left()
 

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 import yaml
 
-from pytest_k8sha.core.errors import ApiError, K8shaError, NotEvaluated, UsageError
+from pytest_k8sha.core.errors import ApiError, Inconclusive, K8shaError, NotEvaluated, UsageError
 from pytest_k8sha.core.settings import bundled
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.experiments.faults.chaos_mesh.embedded_experiments import API_VERSION
@@ -166,6 +166,32 @@ def test_a_network_delay_slows_the_response(stage: Stage) -> None:
     assert (
         increase(SLOWER, inject(stage, "NetworkChaos", spec, ["the kernel's netem queue"])) >= 200
     )
+
+
+@pytest.mark.parametrize(
+    "fault",
+    [
+        {"action": "delay", "delay": {"latency": "100ms"}},
+        {"action": "loss", "loss": {"loss": "20"}},
+    ],
+    ids=["delay", "loss"],
+)
+def test_a_fault_towards_a_target_is_measured_or_netem_is_named(
+    stage, fault, proxy_image, monkeypatch
+):
+    monkeypatch.setenv("K8SHA_PROXY_IMAGE", proxy_image)
+    selector = {"namespaces": [stage.space], "labelSelectors": {"app": "web"}}
+    spec = {**fault, "direction": "to", "target": {"mode": "all", "selector": selector}}
+    if not mesh_daemon.missing(stage.cluster, "the kernel's netem queue"):
+        assert "before the fault" in inject(stage, "NetworkChaos", spec, [])
+        return
+
+    manifest = chaos(
+        "NetworkChaos", stage.space, "one", spec, blastRadius="100%", proveWithin="10s"
+    )
+    with pytest.raises(Inconclusive, match="netem"):
+        stage.experiment(manifest).run()
+    stage.nothing_is_left()
 
 
 NEVER_INJECTED: dict[str, dict[str, Any]] = {

@@ -6,12 +6,15 @@ The pods share the clock of this machine, so a packet can carry the time at whic
 import json
 import os
 import threading
+from functools import partial
 from pathlib import Path
 from statistics import median
 from uuid import uuid4
 
 import pytest
 
+from pytest_k8sha.experiments.faults.chaos_mesh import effects
+from pytest_k8sha.experiments.faults.chaos_mesh.embedded_experiments import EmbeddedExperiment
 from pytest_k8sha.extension import eventually
 
 pytestmark = pytest.mark.k8sha_impact("disrupt")
@@ -218,6 +221,25 @@ def test_faults_between_zones(app):
 
     with app.delayed(zone(0), "100ms"):
         assert (delay(app, 0, other), delay(app, other, 0)) == (1, 1)
+
+
+@pytest.mark.parametrize("action", ["delay", "loss", "partition"])
+def test_the_meters_of_chaos_mesh_files_see_the_same_fault(app, action):
+    """Chaos Mesh cannot inject two of them without netem, so the built-in faults take its place."""
+    spec = {"action": action, "delay": {"latency": "100ms"}, "loss": {"loss": "20"}, "target": {}}
+    near, far = (app.get(f"pod/member-{member}") for member in (0, 1))
+    meter = effects.meter(app, EmbeddedExperiment("NetworkChaos", spec), [near], far=[far])
+    inject = {
+        "delay": partial(app.delayed, latency="100ms"),
+        "loss": partial(app.packets_lost, share="20%"),
+        "partition": app.partitioned,
+    }[action]
+
+    meter.before()
+    with inject("pod/member-0", peer="pod/member-1", direction="egress"):
+        assert meter.look().holds is True
+    assert meter.look().holds is False
+    meter.stop()
 
 
 def test_faults_between_clusters(fleet):

@@ -9,22 +9,18 @@ import subprocess  # noqa: TID251 - the test kills the run, and nothing else
 import pytest
 
 from pytest_k8sha.core.wait import eventually
-from pytest_k8sha.experiments.calls.agents import IMAGE
-from tests.kind.example_project import DEBIAN_PYTHON, DEV, PYTHON, team_in
+from tests.kind.example_project import DEV, team_in
 
 
 @pytest.fixture(scope="module")
-def team(engine, images, tmp_path_factory):
-    if images.rigged:
-        engine.run("build", "--network=host", "-t", PYTHON, "-", stdin=DEBIAN_PYTHON, timeout=600)
-
+def team(engine, images, proxy_image, tmp_path_factory):
     with team_in(tmp_path_factory.mktemp("team"), engine, images) as created:
-        created.env["K8SHA_PROXY_IMAGE"] = PYTHON if images.rigged else IMAGE
+        created.env["K8SHA_PROXY_IMAGE"] = proxy_image
         yield created
 
 
 def test_faults_within_a_cluster(team):
-    assert len(team.passes(f"network_faults.py -s -k 'not killed and not clusters' {DEV}")) == 7
+    assert len(team.passes(f"network_faults.py -s -k 'not killed and not clusters' {DEV}")) == 10
 
 
 def test_faults_between_clusters(team):
