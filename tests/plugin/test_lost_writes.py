@@ -57,6 +57,19 @@ def test_rollout(cluster, notes):
     with cluster.writes(notes.write, notes.read):
         cluster.restart("deployment/notes")
 
+def test_slow_recovery(cluster, notes):
+    with cluster.writes(notes.write, notes.read, objective="downtime <= 2s"):
+        notes.closed_until = time.monotonic() + 4
+        cluster.restart("deployment/notes")
+
+def test_queue(cluster, notes):
+    async def take_oldest(cluster):
+        return [(key, notes.pop(key)) for key in list(notes)[:5]]
+
+    with cluster.writes(notes.write, take_oldest, consumes=True, objective="recovery <= 20s"):
+        with cluster.node_drained("deployment/notes"):
+            notes.closed_until = time.monotonic() + 2
+
 def test_no_fault(cluster, notes):
     with cluster.writes(notes.write, notes.read):
         pass
@@ -77,8 +90,11 @@ def test_pauses_are_shown_and_writes_must_work_during_the_fault(real: Inner) -> 
         "test_short_outage[local] local": "passed",
         "test_outage_until_the_undo[local] local": "failed",
         "test_rollout[local] local": "passed",
+        "test_slow_recovery[local] local": "failed",
+        "test_queue[local] local": "passed",
         "test_no_fault[local] local": "inconclusive",
         "test_a_read_that_consumes[local] local": "passed",
     }
     pause = re.search(r"test_short_outage.*pause ([\d.]+) s", result.stdout.str())
     assert float(pause[1]) >= 1.5
+    assert re.search(r"test_queue.*recovery <= 20s: passed", result.stdout.str())

@@ -67,7 +67,7 @@ class ClaimStore:
         self._file_name = nonce("k8sha-ledger")
         self._written: list[_Mount] = []
 
-    def write(self, seq: int, payload: bytes) -> None:
+    def write(self, seq: int, payload: bytes) -> WriteOutcome:
         if owner_of(self._claim).get("kind") == "Pod":
             raise NotEvaluated("it is an ephemeral volume")
 
@@ -83,7 +83,7 @@ class ClaimStore:
         for mount in writable:
             if self._file(mount).write(seq, payload) is WriteOutcome.OK:
                 self._written.append(mount)
-                return
+                return WriteOutcome.OK
         raise NotEvaluated("its containers lack sh and sync, or may not write to it")
 
     def read(self) -> list[Record]:

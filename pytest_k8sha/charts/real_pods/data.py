@@ -10,6 +10,7 @@ from pytest_k8sha.charts.real_pods.observations import Data
 from pytest_k8sha.core.errors import K8shaError, NotEvaluated
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.experiments.writes.data_loss.ledger import Ledger
+from pytest_k8sha.experiments.writes.data_loss.writer import LedgerWriter
 from pytest_k8sha.experiments.writes.data_loss.writes import WriteOutcome
 
 if TYPE_CHECKING:
@@ -58,7 +59,7 @@ class DataTracker:
         earlier = self._ledgers.get(store)
         path = earlier.path if earlier else self._folder / nonce("ledger")
         with closing(Ledger.open(path)) as ledger, ledger.write() as attempt:
-            attempt.outcome = store.write(attempt.seq, attempt.payload) or WriteOutcome.OK
+            attempt.outcome = store.write(attempt.seq, attempt.payload)
 
         if attempt.outcome is not WriteOutcome.OK:
             raise NotEvaluated(attempt.outcome.failure)
@@ -66,7 +67,7 @@ class DataTracker:
 
     def _read(self, store: Store) -> Data:
         try:
-            loss = self._ledgers[store].compare(store.read())
+            loss = LedgerWriter(self._ledgers[store], store).compare()
             if loss.lost or loss.corrupt:
                 return Data(store.key, loss=store.explain_loss())
         except NotEvaluated as error:

@@ -11,9 +11,9 @@ from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.core.kubernetes.storage import claim_names
 from pytest_k8sha.experiments.databases import operators
-from pytest_k8sha.experiments.databases.database import await_primary, database_ref
+from pytest_k8sha.experiments.databases.database import await_primary, database_ref, table_name
 from pytest_k8sha.experiments.databases.pod_database import PodDatabase
-from pytest_k8sha.experiments.databases.write_store import DatabaseStore, table_name
+from pytest_k8sha.experiments.databases.write_store import DatabaseStore
 from pytest_k8sha.experiments.writes.data_loss.writes import Record, StoreUnavailable, WriteOutcome
 from pytest_k8sha.systems.helm.releases.objects import CLAIM
 

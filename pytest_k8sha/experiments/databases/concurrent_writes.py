@@ -22,10 +22,14 @@ from pytest_k8sha.experiments.databases.clients import (
     PrimaryReader,
     client_pod,
 )
+from pytest_k8sha.experiments.databases.database import (
+    await_primary,
+    primary_of,
+    read_table,
+    table_name,
+)
 from pytest_k8sha.experiments.databases.endpoints import endpoints_of
-from pytest_k8sha.experiments.databases.operators import await_primary, primary_of, read_table
 from pytest_k8sha.experiments.databases.pod_database import PodDatabase, require_read_only_replicas
-from pytest_k8sha.experiments.databases.write_store import table_name
 from pytest_k8sha.experiments.probes.interval import Interval
 from pytest_k8sha.experiments.writes.data_loss.read_anomalies import History, Read, as_bits
 from pytest_k8sha.experiments.writes.data_loss.split_brain import (

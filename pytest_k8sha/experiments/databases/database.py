@@ -7,7 +7,7 @@ from contextlib import AbstractContextManager, closing
 from typing import TYPE_CHECKING, Protocol
 
 from pytest_k8sha.core.errors import Inconclusive
-from pytest_k8sha.core.model import ObjectRef
+from pytest_k8sha.core.model import ObjectRef, nonce
 from pytest_k8sha.core.wait import eventually
 
 if TYPE_CHECKING:
@@ -92,6 +92,11 @@ class Database(Protocol):
 
     def connect(self, member: str, table: str) -> Connection:
         """Returns a connection to one member."""
+
+
+def table_name() -> str:
+    """Returns a new name for a test table, which every database accepts."""
+    return nonce("k8sha").replace("-", "_")
 
 
 def database_ref(database: Database) -> ObjectRef:

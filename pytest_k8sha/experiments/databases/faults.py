@@ -8,9 +8,10 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.errors import NotEvaluated
 from pytest_k8sha.experiments.databases.pod_database import PodDatabase
 from pytest_k8sha.experiments.faults.engines.nodes import NodesEngine, node_fault_spec
-from pytest_k8sha.experiments.faults.engines.partition import PartitionEngine, provider_partitions
 from pytest_k8sha.experiments.faults.engines.pods import PodsEngine
 from pytest_k8sha.experiments.faults.faults import pod_fault_spec
+from pytest_k8sha.experiments.faults.network.engine import NetworkEngine
+from pytest_k8sha.experiments.faults.network.filters import require_provider_partitions
 from pytest_k8sha.experiments.faults.network.other_side import OtherSide
 from pytest_k8sha.experiments.faults.preflight import runs
 from pytest_k8sha.models.nodes.node_roles import is_control_plane
@@ -72,11 +73,11 @@ def experiments(
     other = OtherSide.model_validate({"pods": selection, "apiServer": fault != FROM_REPLICAS})
     spec = pod_fault(name, "partition", [namespace], [primary], other_side=other)
     if fault != WITH_NODE:
-        return [(spec, PartitionEngine(cluster))]
+        return [(spec, NetworkEngine(cluster))]
     if is_control_plane(cluster.resource("v1", "Node").get(node)):
         raise NotEvaluated(f"its primary runs on the control plane node {node}")
 
-    provider_partitions(cluster)
+    require_provider_partitions(cluster)
     # An operator that still reaches the primary does not replace it, even if its node is NotReady.
     running = filter(runs, cluster.resource("v1", "Pod").list())
     remote = [
@@ -85,6 +86,6 @@ def experiments(
         if pod["spec"].get("nodeName") != node and not pod["spec"].get("hostNetwork")
     ]
     return [
-        (spec, PartitionEngine(cluster, remote=remote)),
+        (spec, NetworkEngine(cluster, remote=remote)),
         (node_fault_spec(name, "partition", [node], NODE_PROVE_WITHIN), NodesEngine(cluster)),
     ]

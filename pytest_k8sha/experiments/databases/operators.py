@@ -12,7 +12,6 @@ from pytest_k8sha.experiments.databases.database import Database as Database  # 
 from pytest_k8sha.experiments.databases.database import SplitBrain as SplitBrain
 from pytest_k8sha.experiments.databases.database import await_primary as await_primary
 from pytest_k8sha.experiments.databases.database import primary_of as primary_of
-from pytest_k8sha.experiments.databases.database import read_table as read_table
 from pytest_k8sha.experiments.databases.engine import DATABASE_ENGINES
 
 if TYPE_CHECKING:

@@ -18,9 +18,9 @@ from pytest_k8sha.core.kubernetes.flags import command_line
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
 from pytest_k8sha.core.kubernetes.owners import controller, controller_or_self, owner_of
 from pytest_k8sha.core.kubernetes.pod_status import is_serving, is_terminated
-from pytest_k8sha.core.model import ObjectRef, nonce
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.core.wait import parallel_map, wait_at_most
-from pytest_k8sha.experiments.databases.database import Connection, primary_of
+from pytest_k8sha.experiments.databases.database import Connection, primary_of, table_name
 from pytest_k8sha.experiments.databases.engine import DATABASE_ENGINES, Login, Server
 from pytest_k8sha.experiments.writes.data_loss.stores import TIMEOUT, SqlRefused
 from pytest_k8sha.experiments.writes.data_loss.writes import Record, WriteOutcome
@@ -313,7 +313,7 @@ class PodDatabase:
 
     def lagging(self, timeout: float) -> dict[str, str]:
         """Writes a record to the primary, and returns the replicas that do not get it in time, each with the reason."""
-        table = nonce("k8sha").replace("-", "_")
+        table = table_name()
         note = ""
         with self._tables([table]) as primary:
             with closing(self.session(primary, TIMEOUT)) as session:

@@ -10,9 +10,8 @@ from typing import TYPE_CHECKING
 
 from pytest_k8sha.clusters.cleanup import undo
 from pytest_k8sha.core.errors import K8shaError
-from pytest_k8sha.core.model import nonce
 from pytest_k8sha.experiments.databases import discovery
-from pytest_k8sha.experiments.databases.database import await_primary, primary_of
+from pytest_k8sha.experiments.databases.database import await_primary, primary_of, table_name
 from pytest_k8sha.experiments.databases.engine import Status
 from pytest_k8sha.experiments.databases.pod_database import PodDatabase, TableConnection
 from pytest_k8sha.experiments.writes.data_loss.writes import Record, StoreUnavailable, WriteOutcome
@@ -24,11 +23,6 @@ __tracebackhide__ = True  # pytest shows the test's line, not this module's fram
 
 ELECTION_TIMEOUT = 30.0
 """Seconds for a database to have a primary again, on which its table can be dropped."""
-
-
-def table_name() -> str:
-    """Returns a new name that every database accepts."""
-    return nonce("k8sha").replace("-", "_")
 
 
 class DatabaseStore:

@@ -11,8 +11,9 @@ from typing import TYPE_CHECKING, Any
 from pytest_k8sha.clusters.cluster import ConnectedCluster
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.kubernetes.objects import name_of
+from pytest_k8sha.core.safety.free_text import mask_output
 from pytest_k8sha.experiments.databases import selection, write_store
-from pytest_k8sha.experiments.databases.database import await_primary
+from pytest_k8sha.experiments.databases.database import await_primary, table_name
 from pytest_k8sha.experiments.databases.pod_database import PodDatabase, require_read_only_replicas
 from pytest_k8sha.experiments.faults.blocks.lost_cluster import briefly_frozen, can_freeze
 from pytest_k8sha.experiments.probes.fault_scope.watch import FaultWatch
@@ -116,6 +117,9 @@ class WriteStores:
         spec = self.spec
         arguments = (spec.write, spec.read, Entries())
         watch = FaultWatch(self.cluster)
+        # The first text to be masked reads the cluster's Secrets, which would stall a write during a fault.
+        mask_output(self.cluster.name)
+
         if not spec.consumes:
             return [FunctionStore(cluster, *arguments) for cluster in clusters], watch
 
@@ -133,7 +137,7 @@ class WriteStores:
                 require_read_only_replicas(statuses)
 
         # The standby is cleaned up last, because it may replicate the drop of the primary's table.
-        table = write_store.table_name()
+        table = table_name()
         standbys = [stack.enter_context(write_store.standby_store(copy, table)) for copy in copies]
         primary = stack.enter_context(write_store.temporary_store(database, table))
 

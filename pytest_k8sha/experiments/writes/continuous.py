@@ -163,8 +163,11 @@ class ContinuousWrites(FaultObserver):
         if not self._active_faults():
             self._await_history()
             self._await_next()
-            if self._objective is NO_LOSS and not self._replication:
-                self._check_replication()
+
+        # Only a healthy standby can be frozen for the test of the replication.
+        can_check = not (self.standby and self._active_faults())
+        if self._objective is NO_LOSS and not self._replication and can_check:
+            self._check_replication()
         if isinstance(self.primary.store, FunctionStore):
             self.primary.store.had_fault = True
 
@@ -259,7 +262,7 @@ class ContinuousWrites(FaultObserver):
         """Finds out whether anything has reached the store since the block ``began``, and lets that take effect."""
         # A rollout or a deleted pod is a fault too, although nothing announces it.
         is_unannounced = not self._faults and not self.standby
-        may_add_outage = self._outage and not self._outage.source.has_missed_a_limit()
+        may_add_outage = self._outage and not self._outage.has_missed_a_limit()
         if is_unannounced or (may_add_outage and not self.standby):
             self._await_changes()  # until then, an old pod may answer the read
             self._crashes = self._watch.crashes()
@@ -288,7 +291,7 @@ class ContinuousWrites(FaultObserver):
         self._await_next()
         self._measured_since = clock.now()
         if self._outage and not self._other_faults:
-            self._outage.source.count_from(thawed)
+            self._outage.count_from(thawed)
 
     @property
     def _last_failure(self) -> str:
@@ -352,7 +355,7 @@ class ContinuousWrites(FaultObserver):
         # The old primary must get no new writes when it returns.
         self._stream.halt()
         if self._outage:
-            self._outage.source.halt()
+            self._outage.halt()
         self.final = comparison
 
     def _read_primary(self) -> Comparison:

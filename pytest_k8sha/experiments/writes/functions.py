@@ -15,7 +15,7 @@ from pytest_k8sha.core.errors import ImpactRefused, NodesSimulated, UsageError
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.runtime import user_functions
 from pytest_k8sha.core.runtime.signatures import signature_of
-from pytest_k8sha.core.safety.free_text import mask_output
+from pytest_k8sha.experiments.probes.function_target import failure_in
 from pytest_k8sha.experiments.writes.data_loss.writes import Record, StoreUnavailable, WriteOutcome
 from pytest_k8sha.experiments.writes.store import WRITE_TIMEOUT
 
@@ -26,8 +26,6 @@ __tracebackhide__ = True  # pytest shows the test's line, not this module's fram
 
 _MISTAKES_WITHOUT_FAULT = (LookupError, ArithmeticError, UsageError, ImpactRefused, NodesSimulated)
 """A fault can cause these too: ``pods[0]`` raises `IndexError` while there is no pod."""
-
-_LONGEST_REASON = 300
 
 
 class Entries:
@@ -178,23 +176,7 @@ async def _extend(pairs: list[object], data: AsyncIterable[object]) -> None:
 
 def _failure_in(result: object) -> str:
     """Returns the failure that a write function has returned instead of raising it; empty if there is none."""
-    if result is False or (isinstance(result, WriteOutcome) and result is not WriteOutcome.OK):
-        return f"the write function returned {result}"
-    if isinstance(result, Exception):
-        return f"the write function returned {type(result).__name__}"
-    if isinstance(result, ExecResult) and result.code:
-        return f"exit code {result.code} {mask_output(result.stderr)}"[:_LONGEST_REASON].strip()
-
-    code = getattr(result, "returncode", 0)
-    if code:
-        return f"exit code {code}"
-
-    # The first is that of requests and httpx, the second that of urllib3 and the standard library.
-    for attribute in ("status_code", "status"):
-        status = getattr(result, attribute, None)
-        if isinstance(status, int) and status >= 300:
-            return f"HTTP status {status}"
-    return ""
+    return result.failure if isinstance(result, WriteOutcome) else failure_in(result)
 
 
 def _ignored_failure(commands: Iterable[ExecResult], result: object) -> str:

@@ -59,6 +59,8 @@ class WriteStream(LedgerWriter):
     def samples_within(self, timeout: float) -> list[Sample]:
         """Returns the samples, in which a write that takes over ``timeout`` seconds has failed. Otherwise a client that
         waits for the end of an outage would hide it."""
+        self.raise_failure()  # it has ended the writes, so nothing must wait for them
+
         now = clock.now()
         samples = []
         for sample in self._slots.copy():

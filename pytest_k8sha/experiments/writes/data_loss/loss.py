@@ -15,7 +15,6 @@ from pytest_k8sha.core.errors import Inconclusive, UsageError
 from pytest_k8sha.core.finding import Subject
 from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.experiments.probes.interval import Interval
-from pytest_k8sha.experiments.probes.thresholds import within
 from pytest_k8sha.experiments.writes.data_loss.writes import Attempt, Record, WriteOutcome
 
 if TYPE_CHECKING:
@@ -210,13 +209,6 @@ def compare(
         holes=sorted(holes),
         attempts=attempts,
     )
-
-
-def judged(judge: Judge, loss: Loss, inject: Interval, most: float, *, remedy: str = "") -> None:
-    """Checks that a recovery lost at most ``most`` seconds of writes and altered nothing. ``inject`` is when the fault
-    began, on the monotonic clock."""
-    unaltered(judge, loss)
-    within(judge, "RPO", loss.rpo(inject), most, remedy, about=ObjectRef.for_name("RPO"))
 
 
 def unaltered(judge: Judge, loss: Loss) -> None:

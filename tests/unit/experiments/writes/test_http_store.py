@@ -19,10 +19,9 @@ from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.network import http_request
 from pytest_k8sha.core.runtime import processes
-from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.experiments.failover.http_server import Response, Server
+from pytest_k8sha.experiments.probes import thresholds
 from pytest_k8sha.experiments.probes.interval import Interval
-from pytest_k8sha.experiments.writes.data_loss import loss
 from pytest_k8sha.experiments.writes.data_loss.ledger import Ledger
 from pytest_k8sha.experiments.writes.data_loss.stores import HttpStore
 from pytest_k8sha.experiments.writes.data_loss.writer import LedgerWriter
@@ -106,9 +105,7 @@ def test_a_service_is_killed_and_restored_from_a_copy(tmp_path: Path) -> None:
     assert rpo.lo <= inject.hi - copied[0]
     assert rpo.hi >= inject.lo - copied[1]
     for most, verdict in ((rpo.hi, Verdict.PASSED), (rpo.lo / 2, Verdict.FAILED)):
-        judge = Judge()
-        loss.judged(judge, found, inject, most)
-        assert judge.conclude()[0] is verdict
+        assert thresholds.verdict(rpo, most) is verdict
 
 
 @pytest.mark.parametrize(

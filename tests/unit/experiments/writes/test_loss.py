@@ -13,6 +13,7 @@ from hypothesis import strategies as st
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
+from pytest_k8sha.experiments.probes import thresholds
 from pytest_k8sha.experiments.probes.interval import Interval
 from pytest_k8sha.experiments.writes.data_loss import loss
 from pytest_k8sha.experiments.writes.data_loss.ledger import Ledger
@@ -109,7 +110,8 @@ def test_the_verdict_is_right_whatever_was_lost(
         return
     inject = Interval(FAULT + 70, FAULT + 70 + width)
     found, judge = ledger.compare(there, inject=inject), Judge()
-    loss.judged(judge, found, inject, most)
+    loss.unaltered(judge, found)
+    thresholds.within(judge, "RPO", found.rpo(inject), most)
     verdict = judge.conclude()[0]
     gone = acknowledged - {record.seq for record in there}
     # The store's own point is where the data end; without a loss they end nowhere before the fault.
@@ -140,7 +142,7 @@ def test_the_bound_of_nothing_lost_is_one(count: int) -> None:
     assert exact <= found.bound
     assert count < 30 or found.bound <= exact * 1.06
     judge = Judge()
-    loss.judged(judge, found, Interval(count, count), 1000)
+    loss.unaltered(judge, found)
     assert [m.value for m in judge.measures if "may be lost" in m.name] == [found.bound]
 
 
@@ -148,9 +150,7 @@ def test_an_open_loss_is_not_bounded() -> None:
     """When nothing came back the RPO has no upper end, and no objective is met, however generous."""
     attempts = [Attempt(1, sha256(b"").hexdigest(), "", 1.0, WriteOutcome.OK, 1.5)]
     found = Ledger(Path("generated"), "w", attempts, boot="").compare([])
-    judge = Judge()
-    loss.judged(judge, found, Interval(2.0, 2.1), 1e9)
-    assert judge.conclude()[0] is Verdict.INCONCLUSIVE
+    assert thresholds.verdict(found.rpo(Interval(2.0, 2.1)), 1e9) is Verdict.INCONCLUSIVE
     assert found.rpo(Interval(2.0, 2.25)) == Interval(0.5, float("inf"))
 
 
