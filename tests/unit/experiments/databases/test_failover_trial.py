@@ -45,4 +45,5 @@ def test_one_write_through_an_endpoint_is_no_recovery(monkeypatch, tmp_path, fai
                 world.servers["proxy"].status = replica().status
             failover_trial._await_recovery(case, clock.now())
 
+    writes.drop_tables()
     assert case.endpoints_down == down
