@@ -121,29 +121,26 @@ def check_readable(manifest_backup: BackupInspection, restore_plan: Plan, judge:
     the restore plan has the key `manifests`. A backup fails if a kind cannot be read, or if an
     aggregated API that stores objects does not respond.
     """
-    readable(judge, manifest_backup, restore_plan.manifests)
-
-
-def readable(judge: Judge, inspection: BackupInspection, plan: ManifestsPlan) -> None:
-    """Checks that the backup can be read without errors and contains the required kinds."""
-    inspection.must_be_named()
-    for problem in inspection.problems:
+    manifest_backup.must_be_named()
+    for problem in manifest_backup.problems:
         where, _, message = str(problem).partition(": ")
         judge.failed(
             ObjectRef.for_name(where), seen=message, remedy=ANEW, code="backup-file-invalid"
         )
 
-    if inspection.backup is None:
+    if manifest_backup.backup is None:
         return
 
-    judge.control(bool(inspection.backup.objects), "the backup holds objects")
-    live = ((key, obj) for key, obj in inspection.live.items() if not normalize.skipped(obj))
+    judge.control(bool(manifest_backup.backup.objects), "the backup holds objects")
+    live = ((key, obj) for key, obj in manifest_backup.live.items() if not normalize.skipped(obj))
     # Besides the kinds that the plan requires, the backup needs each kind that had an object when it began.
-    older = {key.qualified for key, obj in live if not normalize.made_since(obj, inspection.began)}
-    by_kind = Counter(key.kind for key in inspection.backup.objects)
+    older = {
+        key.qualified for key, obj in live if not normalize.made_since(obj, manifest_backup.began)
+    }
+    by_kind = Counter(key.kind for key in manifest_backup.backup.objects)
     # Two API groups may have kinds with the same name, such as Service; count them separately.
-    by_qualified_kind = Counter(key.qualified for key in inspection.backup.objects)
-    for kind in sorted({*plan.required, *older}):
+    by_qualified_kind = Counter(key.qualified for key in manifest_backup.backup.objects)
+    for kind in sorted({*restore_plan.manifests.required, *older}):
         count = by_qualified_kind[kind]
         if kind not in older:
             count = max(count, by_kind[kind])
@@ -151,7 +148,7 @@ def readable(judge: Judge, inspection: BackupInspection, plan: ManifestsPlan) ->
         remedy = "include this kind in the backup"
         judge.that(count > 0, subject, seen=f"{count} objects", remedy=remedy, code="kind-missing")
 
-    for kind, reason in inspection.unlisted.items():
+    for kind, reason in manifest_backup.unlisted.items():
         qualified = kind.removesuffix(".")
         if not by_qualified_kind[qualified]:
             seen = f"the backup has none, and those of the cluster could not be read: {reason}"
@@ -259,17 +256,11 @@ def _is_refusal(error: ApiError) -> bool:
 def check_backup_age(
     cluster: Cluster, manifest_backup: BackupInspection, restore_plan: Plan, judge: Judge
 ) -> None:
-    current(judge, cluster, manifest_backup, restore_plan.manifests)
-
-
-def current(
-    judge: Judge, cluster: Cluster, inspection: BackupInspection, plan: ManifestsPlan
-) -> None:
-    """Checks that the backup is from this cluster and recent enough, according to its ``metadata.json``."""
-    inspection.must_be_named()
-    about = inspection.good.about
+    manifest_backup.must_be_named()
+    about = manifest_backup.good.about
     if not about:
-        problem = f"the backup {inspection.path.name} has no metadata.json from `k8sha backup`, so its age is unknown"
+        name = manifest_backup.path.name
+        problem = f"the backup {name} has no metadata.json from `k8sha backup`, so its age is unknown"
         raise NotEvaluated(problem)
 
     ref = ObjectRef.for_name("backup")
@@ -298,9 +289,8 @@ def current(
     # A backup takes time, so its age is an interval that reaches back to its start.
     begun = Interval(started, max(started, completed))
     now = control_plane.clock(cluster)
-    check_age(
-        judge, "age", begun, now, plan.max_age, "back up more often", name="backup", about=ref
-    )
+    max_age = restore_plan.manifests.max_age
+    check_age(judge, "age", begun, now, max_age, "back up more often", name="backup", about=ref)
 
 
 @check(

@@ -74,12 +74,7 @@ def check_complete(
     to a newer backup of only a few kinds, such as an hourly backup of Secrets, as long as `max_age`
     allows it.
     """
-    complete(judge, cluster, velero_backup, velero_plan)
-
-
-def complete(judge: Judge, cluster: ConnectedCluster, stored: Stored, plan: VeleroPlan) -> None:
-    """Checks that each object of the namespaces is in the backup, unchanged, except for the kinds that the plan
-    excludes. An object modified after the backup started only has to be present; one created after that is ignored."""
+    stored, plan = velero_backup, velero_plan
     for problem in stored.problems:
         remedy = "create a new backup, and read the log of this one"
         judge.failed(stored.ref, seen=str(problem), remedy=remedy, code="unreadable-backup")
@@ -161,12 +156,7 @@ def check_status(
     validation intervals if that is longer. A VolumeSnapshotLocation has no status, so it is not
     checked.
     """
-    sound(judge, cluster, velero_backup, velero_plan)
-
-
-def sound(judge: Judge, cluster: ConnectedCluster, stored: Stored, plan: VeleroPlan) -> None:
-    """Checks that the backup completed without errors, is recent and not expired, and that its storage location is
-    available. Does not check its content or other locations."""
+    stored, plan = velero_backup, velero_plan
     status = stored.status
     name = stored.ref.name
     phase = status.get("phase", "")

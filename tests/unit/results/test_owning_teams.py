@@ -63,7 +63,7 @@ def velero_backup(judge, _, monkeypatch):
     monkeypatch.setattr(backup_checks.backups, "inventory", lambda _: (services(), {}))
     backup = stored()
     backup.about["status"]["startTimestamp"] = BACKED_UP
-    backup_checks.complete(judge, SimpleNamespace(), backup, wanted(namespaces=[*TEAMS]))
+    backup_checks.check_complete(SimpleNamespace(), backup, wanted(namespaces=[*TEAMS]), judge)
 
 
 @pytest.mark.parametrize(

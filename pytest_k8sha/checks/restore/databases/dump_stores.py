@@ -17,6 +17,15 @@ SAME_RUN_SECONDS = 600
 
 CHUNK_BYTES = 1 << 18
 
+DUMPS = "/k8sha/dumps"
+"""Where a helper pod mounts the claim with the dumps."""
+
+LIST = f"""
+date +%s
+cd {DUMPS} && find . -name lost+found -prune -o -type f -exec stat -c '%Y %s %n' {{}} +
+"""
+"""Prints the pod's current time, then the time, size and path of each file of the claim."""
+
 _NOT_A_DUMP = re.compile(
     r"(^|/)\.|\.(md5|sha\d*)(sum)?$|\.(log|err|txt|json|sig|lock|tmp|part|partial)$"
 )
@@ -79,6 +88,14 @@ class DumpBucket(S3):
                 raise Inconclusive(
                     f"bucket {self._name}: the download of {file.path} failed: {error}"
                 ) from error
+
+
+def parse_listing(output: str) -> tuple[list[StoredFile], float]:
+    """Returns the files and the pod's time from the output of `LIST`."""
+    now, _, lines = output.partition("\n")
+    entries = re.findall(r"^(\d+) (\d+) \./(.+)$", lines, re.MULTILINE)
+    files = [StoredFile(path, int(size), int(written)) for written, size, path in entries]
+    return files, float(now)
 
 
 def dumps(files: Iterable[StoredFile], plan: ApplicationPlan, directory: str = "") -> list[Dump]:

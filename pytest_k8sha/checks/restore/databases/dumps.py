@@ -7,14 +7,16 @@ from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from fnmatch import fnmatchcase
 from functools import partial
+from pathlib import PurePosixPath
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.checks.availability.stateful.database_replication import MAX_REPLICATION_LAG
 from pytest_k8sha.checks.restore.backup_cronjobs import cronjob_of, why
 from pytest_k8sha.checks.restore.controls import RESTORE
-from pytest_k8sha.checks.restore.databases import dump_files, dump_source
-from pytest_k8sha.checks.restore.databases.dump_files import DUMPS, Latest
+from pytest_k8sha.checks.restore.databases import dump_source, dump_stores
+from pytest_k8sha.checks.restore.databases.dump_stores import DUMPS, Dump
 from pytest_k8sha.checks.restore.databases.restorable import ClaimServer
 from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.durations import HOUR, format_hours
@@ -131,7 +133,7 @@ def _test_dump(
     judge = Judge(rule=parent.rule, remedy=parent.remedy)
     # A new dump that restores proves nothing about the existing dumps, which a recovery would use.
     try:
-        check_newest_dump(judge, plan, _newest_stored_dump(cluster, plan))
+        check_newest_dump(judge, plan, *_newest_stored_dump(cluster, plan))
     except K8shaError as error:
         judge.inconclusive(_subject(plan), str(error))
 
@@ -155,54 +157,62 @@ def _skip_reason(cluster: Cluster, plan: ApplicationPlan, declared: Sequence[Nam
     return f"its namespace has no {operators.engines()} to restore it in"
 
 
-def _newest_stored_dump(cluster: Cluster, plan: ApplicationPlan) -> Latest:
-    """Returns the newest dump in the application's own claim, which is mounted read-only. Raises `Inconclusive` if
-    there is none and the job has not succeeded yet."""
+def _newest_stored_dump(cluster: Cluster, plan: ApplicationPlan) -> tuple[Dump | None, float]:
+    """Returns the newest dump in the application's own claim, which is mounted read-only, and the time on the same
+    clock. Raises `Inconclusive` if there is none and the job has not succeeded yet."""
     job = cluster.resource("batch/v1", "CronJob").get(plan.cronjob, plan.namespace)
     reader = helper_pod.manifest(template_of(job), {DUMPS: plan.claim})
     with helper_pod.running(cluster, reader, plan.namespace) as pod:
-        latest = dump_files.latest(pod, plan)
+        done = pod.run(dump_stores.LIST, timeout=120)
+    if done.code or done.stderr:
+        raise Inconclusive(f"the claim {plan.claim} cannot be read: {done.stderr.strip()[-300:]}")
 
-    if not latest.path and not (job.get("status") or {}).get("lastSuccessfulTime"):
+    # The format may be any, so no name is taken for that of a log or a checksum.
+    files, now = dump_stores.parse_listing(done.stdout)
+    matching = [file for file in files if fnmatchcase(PurePosixPath(file.path).name, plan.file)]
+    latest = dump_stores.newest([Dump(file.path, (file,)) for file in matching])
+
+    if latest is None and not (job.get("status") or {}).get("lastSuccessfulTime"):
         raise Inconclusive(
             f"CronJob {plan} has not succeeded yet, and its claim has no file {plan.file}"
         )
-    return latest
+    return latest, now
 
 
-def check_newest_dump(judge: Judge, plan: ApplicationPlan, latest: Latest) -> None:
+def check_newest_dump(judge: Judge, plan: ApplicationPlan, latest: Dump | None, now: float) -> None:
     """Fails if the newest existing dump is empty or too old. It never passes a dump, since the content is not read."""
-    subject = _subject(plan)
-    path = latest.path
+    fail = partial(
+        judge.failed, _subject(plan), rule="a backup job leaves a backup", name=str(plan)
+    )
+    if latest is None:
+        fail(seen=f"its claim has no file {plan.file}", code="dump-missing")
+        return
+
+    path = f"{DUMPS}/{latest.path}"
+    description = f"the newest file {path} of its claim has {latest.size} bytes"
     if latest.size < EMPTY_GZIP_BYTES:
-        problem = f"the newest file {path} of its claim has {latest.size} bytes"
-        observation = problem if path else f"its claim has no file {plan.file}"
-        code = "dump-empty" if path else "dump-missing"
-        judge.failed(
-            subject,
-            seen=observation,
-            rule="a backup job leaves a backup",
-            name=str(plan),
-            code=code,
-        )
+        fail(seen=description, code="dump-empty")
         return
 
     age = Judge(
         rule=f"the newest dump is no older than {format_hours(plan.max_age)}", remedy=judge.remedy
     )
-    written, now = (Interval(time, time + 1) for time in (latest.written, latest.now))
+    written, current = (Interval(time, time + 1) for time in (latest.written, now))
     remedy = "find out why the job writes no new file to its claim"
     check_age(
-        age, _subject(plan, f": age of {path}"), written, now, plan.max_age, remedy, name=str(plan)
+        age,
+        _subject(plan, f": age of {path}"),
+        written,
+        current,
+        plan.max_age,
+        remedy,
+        name=str(plan),
     )
     age_problems = [finding for finding in age.findings if finding.verdict is not Verdict.PASSED]
     judge.findings += age_problems
     if not age_problems:
-        dump_age = format_hours(latest.now - latest.written)
-        description = (
-            f"the newest file {path} of its claim has {latest.size} bytes, and is {dump_age} old"
-        )
-        judge.skipped(_subject(plan, ": stored file"), description)
+        dump_age = format_hours(now - latest.written)
+        judge.skipped(_subject(plan, ": stored file"), f"{description}, and is {dump_age} old")
 
 
 def attempt(

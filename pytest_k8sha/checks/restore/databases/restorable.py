@@ -8,7 +8,7 @@ from contextlib import AbstractContextManager, contextmanager
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.checks.restore.databases import dump_stores, scratch_pod
-from pytest_k8sha.checks.restore.databases.dump_files import DUMPS
+from pytest_k8sha.checks.restore.databases.dump_stores import DUMPS
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.experiments.databases.engine import Server
 from pytest_k8sha.experiments.databases.pod_database import PodDatabase

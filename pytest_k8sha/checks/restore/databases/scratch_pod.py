@@ -9,9 +9,15 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.checks.restore.databases import scratch_manifest
-from pytest_k8sha.checks.restore.databases.dump_files import DUMPS
 from pytest_k8sha.checks.restore.databases.dump_restore import INCOMPLETE, UNSUPPORTED, read_script
-from pytest_k8sha.checks.restore.databases.dump_stores import Dump, DumpBucket, StoredFile
+from pytest_k8sha.checks.restore.databases.dump_stores import (
+    DUMPS,
+    LIST,
+    Dump,
+    DumpBucket,
+    StoredFile,
+    parse_listing,
+)
 from pytest_k8sha.checks.restore.databases.scratch_manifest import FILES, SERVER
 from pytest_k8sha.clusters import helper_pods
 from pytest_k8sha.clusters.kube.streaming.execute import ExecResult, execute
@@ -47,11 +53,6 @@ _RUN = read_script(__file__, "run.sh", HOME=HOME, MAX_OUTPUT=MAX_OUTPUT, KILLED=
 """Runs a script with its output in a file, so that a server that it starts does not keep the connection open. The empty
 lines keep a load balancer from closing it. A server that was killed for its memory says nothing about the dump."""
 
-_LIST = f"""
-date +%s
-cd {DUMPS} && find . -name lost+found -prune -o -type f -exec stat -c '%Y %s %n' {{}} +
-"""
-"""Prints the pod's current time, then the time, size and path of each file of the claim."""
 _COPY = f"""
 if [ -f "{DUMPS}/$1" ]; then cat "{DUMPS}/$1" > dump; exit; fi
 mkdir dump || exit
@@ -94,20 +95,13 @@ class ScratchPod:
 
     def files(self) -> tuple[list[StoredFile], float]:
         """Returns the files of the claim, and the current time on the pod's clock."""
-        done = _shell(self.server, FILES, _LIST, timeout=120)
+        done = _shell(self.server, FILES, LIST, timeout=120)
         if done.code:
             problem = f"the claim {self.plan.claim} cannot be read: {done.stderr.strip()[-300:]}"
             remedy = "if a program is missing, set `image` of the application in the restore plan"
             raise Inconclusive(problem, remedy=remedy)
 
-        now, *lines = done.stdout.splitlines()
-        files = []
-        for line in lines:
-            match = re.fullmatch(r"(\d+) (\d+) \./(.+)", line)
-            if match:
-                written, size, path = match.groups()
-                files.append(StoredFile(path, int(size), int(written)))
-        return files, float(now)
+        return parse_listing(done.stdout)
 
     def copy(self, dump: Dump) -> None:
         """Copies a dump from the claim to where the scratch server can read it."""

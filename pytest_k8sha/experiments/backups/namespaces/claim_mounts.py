@@ -19,6 +19,7 @@ from pytest_k8sha.core.kubernetes.storage import claim_names
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.experiments.backups.outcome.state import CLAIM, VOLUME
 from pytest_k8sha.experiments.backups.restore.method import RestoreFailed
+from pytest_k8sha.experiments.connections.probing import probe_pods
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
@@ -31,13 +32,6 @@ __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 
 _PLACEMENT = ("nodeSelector", "affinity", "tolerations", "topologySpreadConstraints")
 _MINIMUM = {"cpu": "50m", "memory": "32Mi"}
-_RESTRICTED = {
-    "runAsNonRoot": True,
-    "runAsUser": 65535,
-    "allowPrivilegeEscalation": False,
-    "capabilities": {"drop": ["ALL"]},
-    "seccompProfile": {"type": "RuntimeDefault"},
-}
 
 
 @dataclass(frozen=True)
@@ -115,7 +109,7 @@ def placeholder(claims: Sequence[str], image: str, like: Object | None = None) -
         "image": image,
         "imagePullPolicy": "IfNotPresent",
         "resources": {"limits": resources},
-        "securityContext": _RESTRICTED,
+        "securityContext": probe_pods.SECURITY,
         "volumeMounts": mounts,
     }
     metadata: Object = {"name": nonce("k8sha-volume")}

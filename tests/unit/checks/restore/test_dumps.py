@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from contextlib import nullcontext
 from hashlib import md5
 from types import SimpleNamespace
 from typing import Any, cast
@@ -13,7 +14,7 @@ from hypothesis import strategies as st
 
 from pytest_k8sha.checks.restore import backup_cronjobs
 from pytest_k8sha.checks.restore.databases import dumps
-from pytest_k8sha.checks.restore.databases.dump_files import Latest, largest
+from pytest_k8sha.checks.restore.databases.dump_stores import Dump, StoredFile
 from pytest_k8sha.checks.restore.databases.dumps import Trial
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
 from pytest_k8sha.core.model import Verdict
@@ -23,6 +24,8 @@ from pytest_k8sha.systems.postgres.tables import Table
 from tests import detection
 
 PLAN = ApplicationPlan(namespace="shop", cronjob="backup", claim="dumps", database="shop")
+
+STORED = Dump("1.dump", (StoredFile("1.dump", 2000, 1000),))
 
 Row = tuple[str, int]
 """What is in a row, and the transaction that wrote it."""
@@ -285,9 +288,7 @@ def test_only_a_job_that_writes_nowhere_else_is_run(monkeypatch: pytest.MonkeyPa
         return Trial({}, {}, missing="nothing was run")
 
     monkeypatch.setattr(dumps, "attempt", attempt)
-    monkeypatch.setattr(
-        dumps, "_newest_stored_dump", lambda *_: Latest("/dumps/1.dump", 2000, 1000, 1000)
-    )
+    monkeypatch.setattr(dumps, "_newest_stored_dump", lambda *_: (STORED, 1000))
     judge, sure = Judge(), PLAN.model_copy(update={"claim_only": True, "system": "orders"})
     dumps.restore(judge, nobody, [PLAN, sure])
     assert tried == [sure]
@@ -297,25 +298,31 @@ def test_only_a_job_that_writes_nowhere_else_is_run(monkeypatch: pytest.MonkeyPa
 
 
 @pytest.mark.parametrize(
-    ("listed", "path", "size"),
+    ("listed", "code"),
     [
-        ("90060", "", 0),
-        ("90060\n1000 9000 /dumps/old.sql\n90000 20 /dumps/new.sql.gz", "/dumps/new.sql.gz", 20),
-        (
-            "90060\n1000 7 /dumps/a\n90000 9000 /dumps/my dump\n90001 32 /dumps/my dump.sha256",
-            "/dumps/my dump",
-            9000,
-        ),
+        ("90060", "dump-missing"),
+        ("90060\n1000 9000 ./old.sql\n90000 20 ./new.sql.gz", "dump-empty"),
+        ("90060\n89700 9000 ./at-0455.sql\n90000 20 ./at-0500.sql", "dump-empty"),
+        ("90060\n1000 7 ./a\n90000 9000 ./my dump\n90001 32 ./my dump.sha256", ""),
+        ("90060\n90000 9000 ./exports/orders.json", ""),
     ],
 )
-def test_a_dump_of_any_database_must_not_be_empty(listed: str, path: str, size: int) -> None:
-    """By the largest file that the last run left: an old one does not hide that the new one holds nothing, nor what is
-    written beside it. What is not empty is not passed either."""
-    found = largest(listed)
-    assert (found.path, found.size) == (path, size)
+def test_a_dump_of_any_database_must_not_be_empty(listed, code, monkeypatch) -> None:
+    """By the largest file that the last run left: an earlier one does not hide that the new one holds nothing, nor what
+    is written beside it. What is not empty is not passed either."""
+    template = {"spec": {"containers": [{"name": "dump", "image": "dump:1"}]}}
+    spec = {"jobTemplate": {"spec": {"template": template}}}
+    cronjob = {"apiVersion": "batch/v1", "kind": "CronJob", "spec": spec}
+    cronjob["status"] = {"lastSuccessfulTime": NOW}
+    cluster: Any = SimpleNamespace(resource=lambda *_: SimpleNamespace(get=lambda *_: cronjob))
+    pod = SimpleNamespace(run=lambda *_, **__: SimpleNamespace(code=0, stdout=listed, stderr=""))
+    monkeypatch.setattr(dumps.helper_pod, "running", lambda *_: nullcontext(pod))
     judge = Judge()
-    dumps.check_newest_dump(judge, PLAN, found)
-    assert judge.conclude()[0] is (Verdict.NOT_EVALUATED if size > 100 else Verdict.FAILED)
+
+    dumps.restore(judge, cluster, [PLAN])
+
+    assert [finding.code for finding in judge.findings if finding.code] == ([code] if code else [])
+    assert judge.conclude()[0] is (Verdict.FAILED if code else Verdict.NOT_EVALUATED)
 
 
 @pytest.mark.parametrize(
@@ -329,7 +336,7 @@ def test_a_dump_of_any_database_must_not_be_empty(listed: str, path: str, size: 
 def test_an_old_dump_fails(now: int, verdict: Verdict) -> None:
     """However many bytes it has: the job may write elsewhere since. One from the future hides how old it is."""
     judge = Judge()
-    dumps.check_newest_dump(judge, PLAN, Latest("/dumps/1.dump", 2000, 1000, now))
+    dumps.check_newest_dump(judge, PLAN, STORED, now)
     assert judge.conclude()[0] is verdict
 
 
@@ -339,7 +346,7 @@ def test_a_new_dump_that_restores_does_not_stand_for_those_that_are_gone(
     """The job is run with a claim of its own; the application's was emptied yesterday."""
     rows, nobody = {"public.rows": table([("a", 1)])}, cast(Any, None)
     monkeypatch.setattr(dumps, "attempt", lambda *_: Trial(rows, rows, rows))
-    monkeypatch.setattr(dumps, "_newest_stored_dump", lambda *_: Latest(now=1000))
+    monkeypatch.setattr(dumps, "_newest_stored_dump", lambda *_: (None, 1000))
     judge = Judge()
     dumps.restore(judge, nobody, [PLAN.model_copy(update={"claim_only": True, "system": "orders"})])
     assert detection.failures(judge) == [("shop/backup", "dump-missing")]

@@ -15,7 +15,7 @@ from pytest_k8sha.core.model import ObjectRef, Verdict
 from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.experiments.backups.manifests import backup, completeness
 from pytest_k8sha.experiments.backups.manifests.completeness import Class
-from pytest_k8sha.experiments.backups.plan import ManifestsPlan
+from pytest_k8sha.experiments.backups.plan import ManifestsPlan, RestorePlan
 
 
 def make_object(kind, name="a", api_version="v1", **fields):
@@ -228,7 +228,8 @@ def verdict_of_backup(*, required, stored, live=(), list_errors=None):
     contents = backup.Backup(path, by_key(*stored))
     inspection = manifests.BackupInspection(path, contents, [], by_key(*live), list_errors or {})
     judge = Judge()
-    manifests.readable(judge, inspection, ManifestsPlan(required=required))
+    plan = RestorePlan(manifests=ManifestsPlan(required=required))
+    manifests.check_readable(inspection, plan, judge)
     return judge.conclude()[0]
 
 

@@ -22,7 +22,7 @@ from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.experiments.backups.manifests import apply, backup, completeness
 from pytest_k8sha.experiments.backups.manifests.backup import Backup
 from pytest_k8sha.experiments.backups.manifests.completeness import Class
-from pytest_k8sha.experiments.backups.plan import ManifestsPlan, RestorePlan
+from pytest_k8sha.experiments.backups.plan import RestorePlan
 from pytest_k8sha.experiments.backups.restore.safeguards import Exemptions
 from pytest_k8sha.experiments.probes.interval import Interval
 from pytest_k8sha.systems.etcd import restore_checks as etcd
@@ -396,9 +396,9 @@ class TestChecksOfABackup:
     @pytest.mark.parametrize(
         "run_check",
         [
-            lambda inspection: manifests.readable(Judge(), inspection, ManifestsPlan()),
+            lambda inspection: manifests.check_readable(inspection, RestorePlan(), Judge()),
             lambda inspection: manifests.check_complete(inspection, Judge()),
-            lambda inspection: manifests.current(Judge(), None, inspection, ManifestsPlan()),
+            lambda inspection: manifests.check_backup_age(None, inspection, RestorePlan(), Judge()),
             lambda _: etcd.check_snapshot_age(None, None, RestorePlan(), Judge()),
         ],
         ids=["readable", "complete", "recent", "recent etcd snapshot"],
@@ -445,7 +445,7 @@ class TestChecksOfABackup:
         inspection = inspection_of(tmp_path, saved, live, started=BACKUP_TIME)
         judge = Judge()
 
-        manifests.readable(judge, inspection, ManifestsPlan())
+        manifests.check_readable(inspection, RestorePlan(), judge)
 
         assert judge.conclude()[0] is verdict
 
@@ -469,6 +469,6 @@ class TestChecksOfABackup:
         cluster = SimpleNamespace(capabilities=Capabilities(uid=cluster_uid))
         judge = Judge()
 
-        manifests.current(judge, cluster, inspection, ManifestsPlan())
+        manifests.check_backup_age(cluster, inspection, RestorePlan(), judge)
 
         assert judge.conclude()[0] is verdict

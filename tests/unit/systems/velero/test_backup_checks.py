@@ -301,7 +301,7 @@ def test_a_cut_archive_is_no_backup(tmp_path: Path) -> None:
     archive.write_bytes(archive.read_bytes()[:100])
     wanted, nobody, judge = planned(tmp_path, ["shop"]), cast(Any, None), Judge()
     found = read(wanted, tmp_path)
-    velero.complete(judge, nobody, found, wanted)
+    velero.check_complete(nobody, found, wanted, judge)
     assert detection.failures(judge) == [("backup shop-1", "unreadable-backup")]
     assert "shop-1.tar.gz" in judge.conclude()[1]
     for look in (
@@ -328,7 +328,7 @@ def test_what_may_have_got_its_labels_since_is_not_passed(monkeypatch: pytest.Mo
     monkeypatch.setattr(
         velero.backups, "inventory", lambda _: ({Key.of(one): one for one in (old, edited)}, {})
     )
-    velero.complete(judge, cluster, backup, wanted(labels={"tier": "gold"}))
+    velero.check_complete(cluster, backup, wanted(labels={"tier": "gold"}), judge)
     assert judge.conclude()[0] is Verdict.INCONCLUSIVE, judge.findings
 
 
@@ -404,7 +404,7 @@ def test_ages_count_on_the_clock_of_velero(
         ),
     )
     for look in (
-        lambda j: velero.sound(j, cluster, backup, wanted()),
+        lambda j: velero.check_status(cluster, backup, wanted(), j),
         lambda j: velero.check_schedules(cluster, wanted(), j),
     ):
         judge = Judge()
@@ -487,7 +487,7 @@ def test_the_location_of_the_backup_counts(
         )
         cluster: Any = SimpleNamespace(resource=lambda *_, there=there: there)
         judge = Judge()
-        velero.sound(judge, cluster, made(storageLocation=kept), wanted())
+        velero.check_status(cluster, made(storageLocation=kept), wanted(), judge)
         assert judge.conclude()[0] is verdict, judge.findings
 
 
