@@ -200,9 +200,7 @@ class Monitor(TrafficDriver):
 
 def _was_up(outage: Outage, time: float) -> bool:
     """Whether a source had never failed by that time, or had recovered."""
-    # What happened then may have broken a request that was in flight, but not one that had hung for long.
-    earlier = [s for s in outage.samples if (s.sent or s.scheduled) <= time]
-    earlier = [s for s in earlier if not (s.failed and time - 1 < s.sent and time < s.done)]
+    earlier = outage.before(time)
     return not any(sample.failed for sample in earlier) or bool(
         steady(earlier, stable=outage.stable)
     )

@@ -246,6 +246,9 @@ class StepValidation:
         experiment = self.drill.experiments[location] = experiments[0]
         if experiment.spec.needs_provider:
             self._need_provider(step.cluster, f"the fault '{experiment.title}'")
+        other_side = experiment.spec.other_side
+        if other_side and other_side.cluster:
+            self._allow(other_side.cluster, Impact.DISRUPT)
         if experiment.spec.cluster and self.drill.has_failover_plan:
             self._members()  # the mechanism may move the service, and the drill moves it back
 

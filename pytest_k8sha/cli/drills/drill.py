@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import sys
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -17,6 +19,7 @@ from pytest_k8sha.core.text import one_line
 from pytest_k8sha.runs.inputs import read_fleet
 
 if TYPE_CHECKING:
+    from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.drills.drill import Drill
     from pytest_k8sha.drills.spec import DrillStep, Location
 
@@ -148,46 +151,56 @@ def _action(loaded: Drill, location: Location, step: DrillStep) -> str:
     return text.strip()[1:-1]  # without the outer braces or brackets
 
 
-def _preflight(loaded: Drill) -> dict[Location, str]:
-    """Returns the targets of the experiments on existing clusters. Raises `UsageError` with all preflight failures."""
+@contextmanager
+def _existing_clusters(loaded: Drill) -> Iterator[dict[str, ConnectedCluster]]:
+    """Yields the clusters of the drill that run already, and that it would use as they are."""
     from pytest_k8sha.cli import existing_clusters
     from pytest_k8sha.clusters.spec import FleetSpec
+
+    provisioner = existing_clusters.provisioner(console.note)
+    clusters: dict[str, ConnectedCluster] = {}
+    with ExitStack() as stack:
+        for name, order in loaded.clusters.items():
+            cluster = stack.enter_context(existing_clusters.find(name, order))
+            spec = FleetSpec(clusters={name: order})
+            if cluster and provisioner.alive(cluster.state) and not provisioner.unlike(spec):
+                # For the preflight; the guard still allows only reads.
+                cluster.ceiling = loaded.ceiling(name)
+                cluster.client.get("/version")
+                clusters[name] = cluster
+        yield clusters
+
+
+def _preflight(loaded: Drill) -> dict[Location, str]:
+    """Returns the targets of the experiments on existing clusters. Raises `UsageError` with all preflight failures."""
     from pytest_k8sha.drills.spec import step_id, walk
     from pytest_k8sha.experiments.faults.engines.registry import engine_for
     from pytest_k8sha.experiments.faults.experiment import Experiment
 
     targets = {}
     refusals = []
-    provisioner = existing_clusters.provisioner(console.note)
-    for name, order in loaded.clusters.items():
-        with existing_clusters.find(name, order) as cluster:
-            spec = FleetSpec(clusters={name: order})
-            if not cluster or not provisioner.alive(cluster.state) or provisioner.unlike(spec):
-                continue
+    is_changed = False
+    with _existing_clusters(loaded) as clusters:
+        for location, step in walk(loaded.spec):
+            experiment = loaded.experiments.get(location)
+            name = loaded.cluster_name(step.cluster)
+            other_side = experiment.spec.other_side if experiment else None
+            involved = {name, (other_side and other_side.cluster) or name}
+            try:
+                if experiment and involved <= clusters.keys():
+                    engine = engine_for(clusters[name], experiment, clusters=clusters)
+                    plan = Experiment(clusters[name], experiment, engine).preflight()
+                    summary = f"{experiment.title}: {plan.names}"
+                    targets[location] = "; ".join([summary, *plan.notes.values()])
+            except (UsageError, NotEvaluated) as error:
+                # Once the drill has changed the cluster, a target that is missing now may exist. That is no error.
+                targets[location] = f"refused unless earlier steps change the cluster: {error}"
+                if not (is_changed or loaded.clusters[name].apply):
+                    refusals.append(f"{loaded.path}: step {step_id(location)}: {error}")
 
-            # For the preflight; the guard still allows only reads.
-            cluster.ceiling = loaded.ceiling(name)
-            cluster.client.get("/version")
-            # Once the drill has changed the cluster, a target that is missing now may exist. That is no error.
-            changed = bool(order.apply)
-            for location, step in walk(loaded.spec):
-                experiment = loaded.experiments.get(location)
-                try:
-                    if experiment and loaded.cluster_name(step.cluster) == name:
-                        plan = Experiment(
-                            cluster, experiment, engine_for(cluster, experiment)
-                        ).preflight()
-                        targets[location] = "; ".join(
-                            [f"{experiment.title}: {plan.names}", *plan.notes.values()]
-                        )
-                except (UsageError, NotEvaluated) as error:
-                    targets[location] = f"refused unless earlier steps change the cluster: {error}"
-                    if not changed:
-                        refusals.append(f"{loaded.path}: step {step_id(location)}: {error}")
-
-                can_change_cluster = step.kind in {"apply", "restore", "command", "switch"}
-                if location[0] != "steady_state" and can_change_cluster:
-                    changed = True
+            can_change_cluster = step.kind in {"apply", "restore", "command", "switch"}
+            if location[0] != "steady_state" and can_change_cluster:
+                is_changed = True
 
     if refusals:
         raise UsageError("\n".join(refusals))

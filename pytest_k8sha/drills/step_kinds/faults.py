@@ -83,7 +83,7 @@ class ExperimentStep:
             engine = loss.engine
         else:
             order = self._context.drill.experiments[self._location]
-            engine = engine_for(self._cluster, order)
+            engine = engine_for(self._cluster, order, clusters=self._context.environment.clusters)
 
         return Experiment(
             self._cluster,

@@ -91,6 +91,11 @@ def test_ten_mistakes_are_reported_and_nothing_runs(tmp_path: Path) -> None:
             "`name` selects a database",
         ),
         (f"{LOCAL}steps: [{{name: a, switch: west}}]", "needs a failover plan"),
+        (
+            LOCAL
+            + "steps: [{name: a, experiment: {action: partition, nodes: {}, from: {cluster: b}}}]",
+            "the drill has no such cluster",
+        ),
     ],
 )
 def test_drill_that_could_not_show_its_claim_is_refused(
