@@ -41,6 +41,11 @@ def raise_priority() -> None:
         with contextlib.suppress(OSError):
             Path("/proc/self/autogroup").write_text("-10")
 
+    raise_thread_priority()
+
+
+def raise_thread_priority() -> None:
+    """Like `raise_priority`, but leaves the other threads of the process as they are."""
     if _LINUX:
         with contextlib.suppress(OSError):
             os.sched_setscheduler(0, os.SCHED_RR | os.SCHED_RESET_ON_FORK, os.sched_param(1))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import _thread
 import asyncio
 import inspect
 import threading
@@ -40,9 +41,9 @@ def start(
         except BaseException as error:  # noqa: BLE001 - the future raises it
             future.set_exception(error)
 
-    # Python would wait at exit for the threads of an executor.
-    thread = threading.Thread(target=run, name="k8sha-call", daemon=True, context=copy_context())
-    thread.start()
+    # Python would wait at exit for the threads of an executor. `Thread.start` waits until the new thread gets a CPU,
+    # which on a busy machine takes longer than the caller's schedule allows.
+    _thread.start_new_thread(copy_context().run, (run,))
     return future
 
 

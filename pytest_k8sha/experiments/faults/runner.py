@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.experiments.faults.engine import Observation
     from pytest_k8sha.experiments.faults.engines.registry import Engines
     from pytest_k8sha.experiments.faults.spec import ExperimentSpec
+    from pytest_k8sha.experiments.probes.fault_events import FaultEvent
     from pytest_k8sha.experiments.probes.outage import Outage
 
 MIN_CONTROL_SECONDS, MAX_CONTROL_SECONDS = 5.0, 120.0
@@ -119,7 +120,7 @@ class ExperimentRunner:
             manual_abort=self.manual_abort,
             on_phase=partial(self.on_phase, order) if self.on_phase else None,
         )
-        event = None
+        event: FaultEvent | None = None
         try:
             with live.announced(is_block=is_block) as event:
                 yield live
@@ -127,7 +128,7 @@ class ExperimentRunner:
             self.reports.append(live.report)
 
             # The probe may not follow the faults, and a fault without a proved effect is not announced.
-            fault = event.fault if event else live.report.as_fault()
+            fault = live.report.as_fault() if event is None else event.fault
             if probe and fault and fault not in probe.faults:
                 probe.faults.append(fault)
             judge.table(

@@ -17,7 +17,7 @@ from typing import Any
 
 from pytest_k8sha.clusters.kube.streaming.execute import ExecResult
 from pytest_k8sha.core.errors import UsageError
-from pytest_k8sha.core.runtime import user_functions
+from pytest_k8sha.core.runtime import processes, user_functions
 from pytest_k8sha.core.runtime.signatures import signature_of
 from pytest_k8sha.core.safety.free_text import mask_output
 from pytest_k8sha.experiments.probes import sender
@@ -114,6 +114,7 @@ class FunctionSender:
         return self._result_of(call)
 
     def _run(self, order: Mapping[str, Any], pipe: int) -> None:
+        processes.raise_thread_priority()
         try:
             sender.serve(self, order, pipe)
         finally:
