@@ -10,6 +10,7 @@ import socket
 import sys
 import threading
 from contextlib import closing
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -78,34 +79,34 @@ def test_no_outage(server: Server) -> None:
     )
 
 
+def plain_client(port: int) -> None:
+    with socket.create_connection(("127.0.0.1", port)) as connection:
+        connection.sendall(b"GET / HTTP/1.0\r\n\r\n")
+        assert connection.recv(1000).startswith(b"HTTP/1.1 200")
+
+
+async def async_client(port: int) -> bool:
+    reader, writer = await asyncio.open_connection("127.0.0.1", port)
+    with closing(writer):
+        writer.write(b"GET / HTTP/1.0\r\n\r\n")
+        return (await reader.read()).startswith(b"HTTP/1.1 200")
+
+
+@pytest.mark.parametrize("client", [plain_client, async_client])
 @pytest.mark.parametrize("kind", ["refused", "stop"])
-def test_a_function_measures_the_outage_that_the_http_probe_does(server: Server, kind: str) -> None:
-    """Both clients ask one server at the same time, which stops listening or is frozen for three seconds."""
-    port = server.ports[0]
-
-    def plain() -> None:
-        with socket.create_connection(("127.0.0.1", port)) as connection:
-            connection.sendall(b"GET / HTTP/1.0\r\n\r\n")
-            assert connection.recv(1000).startswith(b"HTTP/1.1 200")
-
-    async def asynchronous() -> bool:
-        reader, writer = await asyncio.open_connection("127.0.0.1", port)
-        with closing(writer):
-            writer.write(b"GET / HTTP/1.0\r\n\r\n")
-            return (await reader.read()).startswith(b"HTTP/1.1 200")
-
+def test_a_function_measures_the_outage_that_the_http_probe_does(server, kind, client):
+    """Both ask one server at the same time, which stops listening or is frozen for three seconds."""
     with TrafficDriver() as traffic:
-        for target in (server.url(0), plain, asynchronous):
+        for target in (server.url(0), partial(client, server.ports[0])):
             traffic.add_probe(availability(target, rate=20, timeout=1.0))
         assert not traffic.await_start()
         truth = server.out(kind, 3.0)
         assert not traffic.await_steady(30, since=clock.now())
 
-    http, *functions = (probe.outage().longest for probe in traffic.probes)
-    for outage in functions:
-        assert outage.lo <= truth.most
-        assert outage.hi >= truth.least
-        assert (outage.lo, outage.hi) == pytest.approx((http.lo, http.hi), abs=0.2)
+    http, function = (probe.outage().longest for probe in traffic.probes)
+    assert function.lo <= truth.most
+    assert function.hi >= truth.least
+    assert (function.lo, function.hi) == pytest.approx((http.lo, http.hi), abs=0.2)
 
 
 def test_a_halted_probe_has_come_to_its_end(server: Server) -> None:
