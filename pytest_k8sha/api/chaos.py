@@ -15,7 +15,7 @@ from pytest_k8sha.experiments.faults.blocks.experiment_scope import ExperimentSc
 from pytest_k8sha.experiments.faults.experiment import require_ceiling
 from pytest_k8sha.experiments.faults.namespaces import target_namespaces
 from pytest_k8sha.experiments.faults.preflight import NoTargets
-from pytest_k8sha.experiments.faults.runner import ExperimentRunner, compared, control
+from pytest_k8sha.experiments.faults.runner import ExperimentRunner, compared
 from pytest_k8sha.experiments.faults.spec import ExperimentSpec, OpenEndedSpec
 from pytest_k8sha.experiments.faults.variables import filled_texts
 from pytest_k8sha.experiments.probes.availability import Probe
@@ -230,7 +230,7 @@ class Chaos:
 
         baseline = None
         if self._state.compare and probe:
-            baseline = control(probe, self._runner.control_seconds, self._judge)
+            baseline = self._runner.control(probe, self._judge, self._say)
         if self._test.attempt and (own_probe or baseline):
             self._test.attempt.judged = True  # both give findings, and raise nothing
 

@@ -108,7 +108,7 @@ def judged(course: Course) -> Judge:
     probe = Probe("http://203.0.113.7:8080/", course.rate, 1.0, objective)
     judge = Judge(rule="the service stays up")
     outage = Outage(course.samples(), course.faults, objective)
-    summary.judge(probe, outage, judge, course.subject)  # type: ignore[arg-type]
+    summary.report(probe, outage, judge, course.subject, name="", about=None)
     return judge
 
 

@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 import math
-import threading
-from collections.abc import Iterator
-from contextlib import contextmanager
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Self
 
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import K8shaError
 from pytest_k8sha.core.kubernetes.objects import is_being_deleted
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
+from pytest_k8sha.experiments.probes.polling import Poller
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.kube.resources import Resource
@@ -55,12 +53,14 @@ class PodTimes:
             self.ready.append((start, now))
 
 
-class Timeline:
+class Timeline(Poller):
+    """Records during a ``with`` block."""
+
     def __init__(self, pods: Resource, namespace: str) -> None:
+        super().__init__("pod-times")
         self._pods = pods
         self._namespace = namespace
         self._times: dict[str, PodTimes] = {}
-        self._stop = threading.Event()
         self.problem = ""
         """Why it is incomplete."""
 
@@ -68,29 +68,22 @@ class Timeline:
     def pods(self) -> list[PodTimes]:
         return list(self._times.values())
 
-    @contextmanager
-    def recording(self) -> Iterator[None]:
+    def __enter__(self) -> Self:
         for pod in self._pods.list(self._namespace):
             self._note(pod, is_new=False)
+        return super().__enter__()
 
-        thread = threading.Thread(target=self._watch, name="k8sha-pod-times", daemon=True)
-        thread.start()
+    def look(self) -> float:
         try:
-            yield
-        finally:
-            self._stop.set()
-            thread.join(10)
-
-    def _watch(self) -> None:
-        try:
-            while not self._stop.is_set():
-                for event in self._pods.watch(self._namespace, timeout=1.0):
-                    if event.type == "RELISTED":
-                        self._note_all(event.object)
-                    else:
-                        self._note(event.object, is_gone=event.type == "DELETED")
+            for event in self._pods.watch(self._namespace, timeout=1.0):
+                if event.type == "RELISTED":
+                    self._note_all(event.object)
+                else:
+                    self._note(event.object, is_gone=event.type == "DELETED")
         except K8shaError as error:
             self.problem = f"the pods could not be watched: {error.problem}"
+            return 1.0
+        return 0.0
 
     def _note_all(self, pods: list[Object]) -> None:
         for pod in pods:

@@ -80,7 +80,7 @@ class ReleaseTraffic:
                 )
 
         if self._senders:
-            self._traffic.enter_context(self._timeline.recording())
+            self._traffic.enter_context(self._timeline)
         for sender in self._senders:
             sender.probe.count_from(clock.now())
 

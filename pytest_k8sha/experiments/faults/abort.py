@@ -10,6 +10,7 @@ import re
 import threading
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock, durations
@@ -20,7 +21,7 @@ from pytest_k8sha.experiments.probes.sample import RequestOutcome, Sample
 from pytest_k8sha.experiments.probes.windows import quantile
 
 if TYPE_CHECKING:
-    from pytest_k8sha.experiments.probes.availability import Probe
+    from pytest_k8sha.experiments.probes.source import Source
 
 DEFAULT_WINDOW = 10.0
 """The window of a condition without ``over``, in seconds."""
@@ -116,18 +117,22 @@ class Abort:
                     remedy=f"write over {longer:g}s, or send {faster} requests per second",
                 )
 
-    def of(self, probe: Probe) -> Callable[[], Observation]:
+    def of(self, source: Source) -> Callable[[], Observation]:
         """Returns the abort predicate on a running probe, for an `Experiment`. Raises as `fit` does."""
-        self.fit(probe.rate)
+        self.fit(source.rate)
+        return partial(self.look, source)
 
-        def look() -> Observation:
-            samples = probe.samples()
-            stalled = _check_stalled(probe, samples)
-            if stalled is not None:
-                return stalled
-            return any_of([clause.look(samples) for clause in self.clauses])
+    def look(self, source: Source) -> Observation:
+        """Evaluates the condition on the latest samples of a probe or a ledger."""
+        samples = source.samples()
 
-        return look
+        # The old samples of a source that has stopped would keep looking healthy.
+        last = max((s.done or s.scheduled for s in samples), default=source.began)
+        silent_seconds = clock.now() - last
+        if silent_seconds > 2 * source.timeout + 5 / source.rate + MAX_SAMPLE_DELAY:
+            return Observation(None, f"the probe has produced no sample for {silent_seconds:.1f} s")
+
+        return any_of([clause.look(samples) for clause in self.clauses])
 
     def __str__(self) -> str:
         return ", ".join(clause.text for clause in self.clauses)
@@ -153,16 +158,6 @@ def any_of(looks: list[Observation]) -> Observation:
     return Observation(
         False if looks else None, "; ".join(observation.seen for observation in looks)
     )
-
-
-def _check_stalled(probe: Probe, samples: list[Sample]) -> Observation | None:
-    """Reports a probe that has stopped producing samples. Its old samples would otherwise keep looking healthy."""
-    last = max((s.done or s.scheduled for s in samples), default=probe.began)
-    allowed = 2 * probe.timeout + 5 / probe.rate + MAX_SAMPLE_DELAY
-    silent_seconds = clock.now() - last
-    if silent_seconds > allowed:
-        return Observation(None, f"the probe has produced no sample for {silent_seconds:.1f} s")
-    return None
 
 
 def _clause(part: str, condition: str) -> Clause:

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.experiments.probes.outage import Outage
 
 MIN_CONTROL_SECONDS, MAX_CONTROL_SECONDS = 5.0, 120.0
-"""Bounds for the length of the control run, in seconds. Within them, it lasts as long as the faults are held."""
+"""Bounds for the length of the control run, in seconds."""
 
 
 @dataclass
@@ -49,12 +49,6 @@ class ExperimentRunner:
     engines: Engines = field(default_factory=dict)
     reports: list[Report] = field(default_factory=list)
 
-    @property
-    def control_seconds(self) -> float:
-        """The length of the control run: as long as all faults are held, within its bounds."""
-        total = sum(experiment.spec.hold for experiment in self.orders)
-        return min(max(total, MIN_CONTROL_SECONDS), MAX_CONTROL_SECONDS)
-
     def judged(
         self, probe: Probe | None, judge: Judge, *, compare: bool, say: Callable[[str], None]
     ) -> dict[str, dict[str, Any]]:
@@ -62,17 +56,38 @@ class ExperimentRunner:
 
         With ``compare``, a control run comes first, and the result has the metrics of `compared`.
         """
-        baseline = None
-        if compare and probe:
-            say(f"control run: the same requests without a fault, for {self.control_seconds:g} s")
-            baseline = control(probe, self.control_seconds, judge)
-
+        baseline = self.control(probe, judge, say) if compare and probe else None
         with self.judging(probe, judge, say):
             for experiment in self.orders:
                 with self.running(experiment, probe, judge) as live:
                     live.hold(experiment.spec.hold)
 
         return compared(baseline, probe.outage()) if baseline and probe else {}
+
+    def control(self, probe: Probe, judge: Judge, say: Callable[[str], None]) -> Outage:
+        """Sends the probe's requests without a fault, for as long as all faults are held. If the service misses its
+        objective even then, it cannot be evaluated under a fault, and ``judge`` gets an inconclusive result."""
+        held = sum(experiment.spec.hold for experiment in self.orders)
+        seconds = min(max(held, MIN_CONTROL_SECONDS), MAX_CONTROL_SECONDS)
+        say(f"control run: the same requests without a fault, for {seconds:g} s")
+        with availability(probe.target, rate=probe.rate, timeout=probe.timeout) as baseline:
+            clock.pause(seconds)
+
+        outage = baseline.outage()
+        clauses = probe.objective.clauses if probe.objective else ()
+        without_recovery = tuple(clause for clause in clauses if clause.figure != "recovery")
+        judgements = outage.judgements(Objective(without_recovery))
+
+        subject = ObjectRef.for_name(f"{probe.name} without a fault")
+        for judgement in judgements:
+            if judgement.verdict is Verdict.FAILED:
+                problem = f"it misses its objective even without a fault: {judgement}"
+                judge.inconclusive(subject, problem)
+        if outage.broken or outage.never_up:
+            judge.inconclusive(subject, outage.broken or "it never answered")
+
+        judge.timelines.append(summary.summary(baseline, outage, subject.name, judgements))
+        return outage
 
     @contextmanager
     def judging(
@@ -137,30 +152,6 @@ class ExperimentRunner:
 
         steady = live.report.phase("steady after").said
         judge.passed(f"experiment {order.name}", f"{live.report.effect}; undone: {steady}")
-
-
-def control(probe: Probe, seconds: float, judge: Judge) -> Outage:
-    """Sends the probe's requests for ``seconds`` without a fault. If the service misses its objective even then, it
-    cannot be evaluated under a fault, and ``judge`` gets an inconclusive result."""
-    with availability(probe.target, rate=probe.rate, timeout=probe.timeout) as baseline:
-        clock.pause(seconds)
-
-    outage = baseline.outage()
-    clauses = probe.objective.clauses if probe.objective else ()
-    without_recovery = tuple(clause for clause in clauses if clause.figure != "recovery")
-    judgements = outage.judgements(Objective(without_recovery))
-
-    subject = ObjectRef.for_name(f"{probe.target.name} without a fault")
-    for judgement in judgements:
-        if judgement.verdict is Verdict.FAILED:
-            judge.inconclusive(
-                subject, f"it misses its objective even without a fault: {judgement}"
-            )
-    if outage.broken or outage.never_up:
-        judge.inconclusive(subject, outage.broken or "it never answered")
-
-    judge.timelines.append(summary.summary(baseline, outage, subject.name, judgements))
-    return outage
 
 
 def compared(quiet: Outage, hurt: Outage) -> dict[str, dict[str, Any]]:

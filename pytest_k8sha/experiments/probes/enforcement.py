@@ -160,9 +160,8 @@ def _describe_clause(judgement: Judgement) -> str:
     if judgement.reason:
         return f"{clause}: {judgement.reason}"
 
-    factor = 100 if clause.unit == "%" else 1
-    lo = judgement.value.lo * factor
-    hi = judgement.value.hi * factor
+    lo = judgement.shown.lo
+    hi = judgement.shown.hi
     if math.isinf(lo):
         return f"{clause}: too many requests failed"
     if math.isinf(hi):

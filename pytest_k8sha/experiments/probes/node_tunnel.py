@@ -168,7 +168,7 @@ class TunnelTarget(Target):
         delays = self.monitor.delays()
         lost = set()
         for sample in samples:
-            if sample.outcome in {RequestOutcome.OK, RequestOutcome.MISSED}:
+            if not sample.failed:
                 continue
 
             # If the tunnel breaks during a request, only the next connection shows it, up to a second later.

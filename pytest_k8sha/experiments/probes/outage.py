@@ -116,12 +116,14 @@ class Judgement:
     reason: str = ""
     """Why the verdict is inconclusive, if the interval alone does not explain it."""
 
+    @property
+    def shown(self) -> Interval:
+        """The value in the unit of the clause: seconds or percent."""
+        factor = 100 if self.clause.unit == "%" else 1
+        return Interval(self.value.lo * factor, self.value.hi * factor)
+
     def __str__(self) -> str:
-        shown = (
-            Interval(self.value.lo * 100, self.value.hi * 100)
-            if self.clause.unit == "%"
-            else self.value
-        )
+        shown = self.shown
         figure = f"{self.clause.figure} in {shown} {self.clause.unit}"
         if math.isinf(shown.lo):
             figure = f"{self.clause.figure} is unbounded, because too many requests got no response"

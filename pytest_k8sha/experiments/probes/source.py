@@ -134,6 +134,6 @@ class Source:
         Raises `UsageError` if the probe has no objective.
         """
         subject = subject or ObjectRef.for_name(self.name)
-        summary.judge(
+        summary.report(
             self, self.outage(), judge, str(subject), name=name, about=about or ref_of(subject)
         )

@@ -8,10 +8,8 @@ from __future__ import annotations
 
 import math
 from collections.abc import Sequence
-from pathlib import Path
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.experiments.probes.sample import RequestOutcome, Sample
 from pytest_k8sha.experiments.probes.windows import quantile
@@ -19,8 +17,8 @@ from pytest_k8sha.experiments.probes.windows import quantile
 if TYPE_CHECKING:
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.probes.interval import Interval
-    from pytest_k8sha.experiments.probes.objective import Objective
     from pytest_k8sha.experiments.probes.outage import Fault, Judgement, Outage
+    from pytest_k8sha.experiments.probes.source import Source
     from pytest_k8sha.experiments.probes.windows import Window
 
 WINDOWS_KEPT = 200
@@ -29,72 +27,40 @@ STEPS = 240
 """Columns of the timeline strip; each aggregates the samples of a short period."""
 
 
-class Probe(Protocol):
-    """The part of a `pytest_k8sha.experiments.probes.source.Source` that a summary needs."""
-
-    name: str
-    rate: float
-    timeout: float
-    objective: Objective | None
-    path: Path | None
-    digest: str
-    started: str
-
-
-def judge(
-    probe: Probe,
-    outage: Outage,
-    judge: Judge,
-    subject: str,
-    *,
-    name: str = "",
-    about: object = None,
+def report(
+    source: Source, outage: Outage, judge: Judge, subject: str, *, name: str, about: object
 ) -> None:
     """Reports a finding and a measurement for each clause of the objective, and the summary. ``name`` and ``about``
-    are as for `Judge.failed`.
-
-    Raises `UsageError` if the probe has no objective.
-    """
-    if probe.objective is None:
-        raise UsageError(
-            "there is no objective to evaluate",
-            remedy="give the probe one, such as 'downtime <= 5s'",
-        )
-
+    are as for `Judge.failed`. Raises `UsageError` if there is no objective."""
     judgements = outage.judgements()
     outages = _describe_outages(outage)
     for judgement in judgements:
-        label = f"{subject}: {judgement.clause.figure}" if len(judgements) > 1 else subject
+        figure = judgement.clause.figure
+        label = f"{subject}: {figure}" if len(judgements) > 1 else subject
         description = f"{judgement}; {outages}"
         if judgement.verdict is Verdict.PASSED:
             judge.passed(label, description, about=about)
         elif judgement.verdict is Verdict.FAILED:
             rule = f"{judgement.clause.text}, for {subject}"
-            code = f"objective-missed:{judgement.clause.figure}"
+            code = f"objective-missed:{figure}"
             judge.failed(
                 label, seen=description, rule=rule, about=about, name=name or subject, code=code
             )
         else:
             judge.inconclusive(label, description, about=about)
 
-        factor = 100 if judgement.clause.unit == "%" else 1
-        lo = judgement.value.lo * factor
-        hi = judgement.value.hi * factor
-        figure = judgement.clause.figure
+        value = judgement.shown
+        is_outage = figure in {"downtime", "longest"}
+        unit = judgement.clause.unit
         judge.measure(
-            f"{figure} of {subject}",
-            hi,
-            judgement.clause.unit,
-            lo,
-            hi,
-            outage=figure in {"downtime", "longest"},
+            f"{figure} of {subject}", value.hi, unit, value.lo, value.hi, outage=is_outage
         )
 
-    judge.timelines.append(summary(probe, outage, subject, judgements))
+    judge.timelines.append(summary(source, outage, subject, judgements))
 
 
 def summary(
-    probe: Probe, outage: Outage, subject: str, judgements: Sequence[Judgement] = ()
+    source: Source, outage: Outage, subject: str, judgements: Sequence[Judgement] = ()
 ) -> dict[str, Any]:
     """Returns the plain data from which the report draws the probe's timeline."""
     began = outage.began
@@ -108,10 +74,10 @@ def summary(
 
     return {
         "subject": subject,
-        "target": probe.name,
-        "rate": probe.rate,
-        "timeout": probe.timeout,
-        "started": probe.started,
+        "target": source.name,
+        "rate": source.rate,
+        "timeout": source.timeout,
+        "started": source.started,
         "seconds": round(reached - began, 4),
         "samples": len(outage.samples),
         "outcomes": outcomes,
@@ -122,9 +88,9 @@ def summary(
         "windows_all": len(outage.windows),
         "figures": _figures(outage),
         "objective": [clause_data(judgement) for judgement in judgements],
-        "strip": _strip(outage.samples, began, reached, 1 / probe.rate),
-        "file": str(probe.path) if probe.path else "",
-        "digest": probe.digest,
+        "strip": _strip(outage.samples, began, reached, 1 / source.rate),
+        "file": str(source.path) if source.path else "",
+        "digest": source.digest,
     }
 
 

@@ -1,4 +1,5 @@
-"""Sends user traffic to the service of a test, and evaluates it.
+"""Sends user traffic to a service during faults, and evaluates it.
 
-Start with `traffic`.
+Start with `driver`, which tests, checks, drills and charts share. `block` measures one block of a test with it, for
+`traffic` (`Cluster.traffic`) and for `enforced_probe` (`pytest_k8sha.availability`).
 """

@@ -6,7 +6,7 @@ import asyncio
 from collections import deque
 
 from pytest_k8sha.clusters.kube.streaming.http_response import ResponseReader
-from pytest_k8sha.experiments.probes.clients.protocols import HttpClient, Result
+from pytest_k8sha.experiments.probes.clients.protocols import HttpClient, Result, connect
 
 ENDED = "the keep-alive connection was closed"
 
@@ -85,11 +85,5 @@ class KeepAliveClient(HttpClient):
         return self._answered(nonce, response)
 
     async def _open(self) -> PipelinedConnection:
-        host = (await self._address.hosts())[0]
-        port = self._address.port
-        name = self._address.host if self._tls else None
-        loop = asyncio.get_running_loop()
-        _, line = await loop.create_connection(
-            PipelinedConnection, host, port, ssl=self._tls, server_hostname=name
-        )
+        _, line = await connect(self._address, PipelinedConnection, self._tls)
         return line
