@@ -81,12 +81,6 @@ def seconds_until_eviction(pod: Mapping[str, Any]) -> float | None:
     return None if seconds is None else max(0.0, float(seconds))
 
 
-def longest_toleration(pods: Iterable[Mapping[str, Any]]) -> float | None:
-    """Returns `seconds_until_eviction` for the last of these pods."""
-    times = list(map(seconds_until_eviction, pods))
-    return None if None in times else max(filter(None, times), default=0.0)
-
-
 def _is_less(left: object, right: object) -> bool:
     """Whether both values are 64-bit integers, and the first is smaller."""
     if not (_INTEGER.fullmatch(str(left)) and _INTEGER.fullmatch(str(right))):

@@ -200,7 +200,8 @@ def drain(cluster: Cluster, inventory: Inventory, threshold: TrialThreshold) -> 
     for pod in engine.evicted:
         result.ended[pod] = recorder.moment(partial(_is_gone, pod.uid), since=result.began)
     for workload, names in on_node:
-        moved = recorder.moment(partial(has_left, node, workload), since=result.began)
+        has_moved = partial(ClusterState.has_moved, workload=workload, nodes=[node])
+        moved = recorder.moment(has_moved, since=result.began)
         result.moved.append((workload, names, moved))
     return result
 
@@ -235,7 +236,7 @@ def _await_move(
     def has_moved(state: ClusterState) -> bool:
         if not evicted_uids.isdisjoint(state.pods):
             return False
-        return all(has_left(result.node, workload, state) for workload in workloads)
+        return all(state.has_moved(workload, [result.node]) for workload in workloads)
 
     remaining = result.threshold.within - (clock.now() - result.began)
     recorder.until(
@@ -243,11 +244,6 @@ def _await_move(
         timeout=max(1.0, remaining),
         what="the evicted pods have terminated and are replaced on other nodes",
     )
-
-
-def has_left(node: str, workload: Workload, state: ClusterState) -> bool:
-    """Returns whether all replicas of the workload are ready on other nodes."""
-    return sum(pod.node != node for pod in state.ready(workload)) >= workload.replicas
 
 
 def _is_gone(uid: str, state: ClusterState) -> bool:

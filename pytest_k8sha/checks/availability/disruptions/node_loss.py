@@ -12,14 +12,15 @@ import math
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
+from functools import partial
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.checks.availability import control_sets
 from pytest_k8sha.checks.availability.disruptions.draining import (
     choose_worker,
-    has_left,
     require_workloads,
 )
+from pytest_k8sha.checks.availability.disruptions.lost_nodes import AffectedWorkload, affected_by
 from pytest_k8sha.checks.availability.disruptions.services import (
     ServiceTrial,
     judge_services,
@@ -31,7 +32,6 @@ from pytest_k8sha.core.catalogue.declaration import Cause, check
 from pytest_k8sha.core.catalogue.tags import FaultTrial
 from pytest_k8sha.core.errors import Inconclusive, NotEvaluated
 from pytest_k8sha.core.kubernetes.storage import claim_template_names, stateful_set_claim
-from pytest_k8sha.core.kubernetes.taints import longest_toleration
 from pytest_k8sha.experiments.faults import out_of_service
 from pytest_k8sha.experiments.faults.faults import node_fault
 from pytest_k8sha.experiments.probes.cluster_health import failure_domains
@@ -49,7 +49,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.experiments.probes.cluster_health.transition import ObservedTransition
     from pytest_k8sha.experiments.probes.traffic_thresholds import TrialThreshold
     from pytest_k8sha.models.routes.service_frontends import ServiceFrontend
-    from pytest_k8sha.models.workloads.model import Inventory, Workload
+    from pytest_k8sha.models.workloads.model import Inventory
 
 
 HOLD_BEFORE_TAINT = 5.0
@@ -63,35 +63,17 @@ RECREATE_TIMEOUT = 60.0
 every 20 s (`pkg/controller/podgc`, gcCheckPeriod)."""
 
 
-@dataclass
-class AffectedWorkload:
-    """The pods of a workload on the node."""
+def _successors(affected: AffectedWorkload, state: ClusterState) -> list[PodState]:
+    """Returns the replacement pods: those with the same names as the pods on the node, but different UIDs."""
+    old_uids = {pod.name: pod.uid for pod in affected.pods}
+    return [
+        pod for pod in state.of(affected.workload) if old_uids.get(pod.name, pod.uid) != pod.uid
+    ]
 
-    workload: Workload
-    pods: list[PodState]
-    tolerated: float | None
-    """The longest time, in seconds, for which one of the pods tolerates the loss; None is for ever."""
-    claims: dict[str, str] = field(default_factory=dict)
-    """The uid of each PersistentVolumeClaim that the pods use, by name."""
 
-    @property
-    def stateful(self) -> bool:
-        return self.workload.kind == "StatefulSet"
-
-    def left(self, frame: ClusterState) -> bool:
-        """Returns whether every pod on the node is terminating or deleted."""
-        return all(pod.uid not in frame.pods or frame.pods[pod.uid].leaving for pod in self.pods)
-
-    def successors(self, frame: ClusterState) -> list[PodState]:
-        """Returns the replacement pods: those with the same names as the pods on the node, but different UIDs."""
-        old_uids = {pod.name: pod.uid for pod in self.pods}
-        return [
-            p for p in frame.of(self.workload) if p.name in old_uids and p.uid != old_uids[p.name]
-        ]
-
-    def is_recreated(self, frame: ClusterState) -> bool:
-        """Returns whether each pod on the node has a replacement with the same name."""
-        return {pod.name for pod in self.successors(frame)} >= {pod.name for pod in self.pods}
+def _is_recreated(affected: AffectedWorkload, state: ClusterState) -> bool:
+    """Returns whether each pod on the node has a replacement with the same name."""
+    return len(_successors(affected, state)) == len(affected.pods)
 
 
 @dataclass
@@ -107,7 +89,9 @@ class NodeLossResult:
     """The workloads that had ready pods on the node."""
     began: float = 0.0
     declared: float | None = None
-    claims_after: dict[str, str] = field(default_factory=dict)
+    claims_before: dict[tuple[str, str], str] = field(default_factory=dict)
+    claims_after: dict[tuple[str, str], str] = field(default_factory=dict)
+    """The uid of each PersistentVolumeClaim of the StatefulSet pods, by name and namespace; empty if it is missing."""
     stale: list[ServiceFrontend] = field(default_factory=list)
     """The Services that answered every request, although they had no ready endpoint."""
 
@@ -188,8 +172,10 @@ def kubelet(
         StateRecorder(cluster) as recorder,
         ExitStack() as stack,
     ):
-        loss = NodeLossResult(node, threshold, run, recorder)
-        _record_affected(cluster, inventory, loss)
+        shares = affected_by([node], inventory.scalable, recorder.last)
+        stateful = [affected for affected in shares if affected.stateful]
+        loss = NodeLossResult(node, threshold, run, recorder, shares)
+        loss.claims_before = _claim_uids(cluster, stateful)
         with run.inject("kubelet", experiment) as fault:
             loss.began = fault.start
             _await_evictions(loss)
@@ -205,7 +191,6 @@ def kubelet(
             run.await_recovery()
             run.stop()
 
-            stateful = [affected for affected in loss.shares if affected.stateful]
             if stateful:
                 # The taint declares that the node is off, so power it off first.
                 stack.callback(cluster.faults.resume_heartbeat, node)
@@ -219,21 +204,12 @@ def kubelet(
 def _await_evictions(loss: NodeLossResult) -> None:
     """Waits until the cluster has done what it can without the out-of-service taint."""
     limit = loss.threshold.within
-    # Pods that tolerate the loss for longer are not evicted in time, so waiting cannot help.
-    awaited = [s for s in loss.shares if s.tolerated is not None and s.tolerated <= limit]
-
-    def is_done(state: ClusterState) -> bool:
-        for affected in awaited:
-            if not affected.left(state):
-                return False
-            # A StatefulSet gets no replacement until the node is declared lost.
-            if not affected.stateful and not has_left(loss.node, affected.workload, state):
-                return False
-        return True
-
+    awaited = [affected for affected in loss.shares if not affected.tolerates_loss(limit)]
     remaining = limit - (clock.now() - loss.began)
     loss.recorder.until(
-        is_done, timeout=max(1.0, remaining), what="the pods of the lost node are replaced"
+        lambda state: all(affected.is_settled(state) for affected in awaited),
+        timeout=max(1.0, remaining),
+        what="the pods of the lost node are replaced",
     )
 
 
@@ -242,12 +218,11 @@ def _await_recreation(
 ) -> None:
     """Waits for the new pods of the StatefulSets, and records which claims exist then."""
     loss.recorder.until(
-        lambda state: all(affected.is_recreated(state) for affected in stateful),
+        lambda state: all(_is_recreated(affected, state) for affected in stateful),
         timeout=RECREATE_TIMEOUT,
         what="the StatefulSet pods are recreated",
     )
-    for affected in stateful:
-        loss.claims_after |= _claim_uids(cluster, affected)
+    loss.claims_after = _claim_uids(cluster, stateful)
 
 
 def _stale_frontends(loss: NodeLossResult) -> list[ServiceFrontend]:
@@ -265,29 +240,21 @@ def _stale_frontends(loss: NodeLossResult) -> list[ServiceFrontend]:
     return stale
 
 
-def _record_affected(cluster: Cluster, inventory: Inventory, loss: NodeLossResult) -> None:
-    """Records each workload that has ready pods on the node, with its toleration and its claims."""
-    for workload in inventory.scalable:
-        pods = [p for p in loss.recorder.last.of(workload) if p.node == loss.node and p.ready]
-        if not pods:
-            continue
-
-        uids = {p.uid for p in pods}
-        objects = [p for p in inventory.pods_of(workload) if p["metadata"]["uid"] in uids]
-        affected = AffectedWorkload(workload, pods, longest_toleration(objects))
-        affected.claims = _claim_uids(cluster, affected)
-        loss.shares.append(affected)
+def _claims_of(affected: AffectedWorkload) -> list[tuple[str, str]]:
+    """Returns the name and namespace of each claim that a StatefulSet creates for these pods."""
+    return [
+        (stateful_set_claim(template, pod.name), pod.namespace)
+        for template in claim_template_names(affected.workload.spec)
+        for pod in affected.pods
+    ]
 
 
-def _claim_uids(cluster: Cluster, affected: AffectedWorkload) -> dict[str, str]:
-    """Returns the uid of each claim that a StatefulSet creates for these pods; empty if it is missing."""
-    namespace = affected.workload.namespace
+def _claim_uids(cluster: Cluster, stateful: list[AffectedWorkload]) -> dict[tuple[str, str], str]:
     uids = {}
-    for template in claim_template_names(affected.workload.spec):
-        for pod in affected.pods:
-            name = stateful_set_claim(template, pod.name)
-            claim = cluster.resource("v1", "PersistentVolumeClaim").find(name, namespace)
-            uids[f"{namespace}/{name}"] = claim["metadata"]["uid"] if claim else ""
+    for affected in stateful:
+        for key in _claims_of(affected):
+            claim = cluster.resource("v1", "PersistentVolumeClaim").find(*key)
+            uids[key] = claim["metadata"]["uid"] if claim else ""
     return uids
 
 
@@ -330,11 +297,11 @@ def check_pod_identity(without_kubelet: NodeLossResult, judge: Judge) -> None:
             continue
 
         # A replacement before the node was declared lost ran beside the original pod.
-        early = loss.moment(lambda state, s=affected: bool(s.successors(state)))  # type: ignore[misc]
+        early = loss.moment(lambda state, s=affected: bool(_successors(s, state)))  # type: ignore[misc]
         declared = math.inf if loss.declared is None else loss.declared - loss.began
         if early.hi is not None and early.hi <= declared:
             states = loss.recorder.within(loss.began, loss.declared)
-            nodes = {pod.name: pod.node for state in states for pod in affected.successors(state)}
+            nodes = {pod.name: pod.node for state in states for pod in _successors(affected, state)}
             duplicates = ", ".join(
                 f"{name} on {node or 'no node yet'}" for name, node in sorted(nodes.items())
             )
@@ -357,7 +324,7 @@ def check_pod_identity(without_kubelet: NodeLossResult, judge: Judge) -> None:
             continue
 
         # That no second pod appeared proves something only if the first had been evicted for a while.
-        evicted = loss.moment(affected.left)
+        evicted = loss.moment(affected.is_evicted)
         if evicted.hi is None or evicted.hi + HOLD_BEFORE_TAINT > declared:
             judge.inconclusive(affected.workload, _inconclusive_reason(loss, affected))
             continue
@@ -373,10 +340,9 @@ def check_pod_identity(without_kubelet: NodeLossResult, judge: Judge) -> None:
 def _judge_recreation(judge: Judge, loss: NodeLossResult, affected: AffectedWorkload) -> None:
     """Checks that the pods were recreated in time after the taint, and kept their claims."""
     workload = affected.workload
-    recreated = loss.moment(affected.is_recreated, since=loss.declared)
-    kept = {
-        name: uid for name, uid in affected.claims.items() if loss.claims_after.get(name) == uid
-    }
+    recreated = loss.moment(partial(_is_recreated, affected), since=loss.declared)
+    claims = _claims_of(affected)
+    kept = [key for key in claims if loss.claims_after[key] == loss.claims_before[key]]
     names = ", ".join(sorted(pod.name for pod in affected.pods))
     fault = f"{loss.node} is declared lost"
     name = f"{workload} free after the declaration"
@@ -384,9 +350,9 @@ def _judge_recreation(judge: Judge, loss: NodeLossResult, affected: AffectedWork
     rule = f"once its node is declared lost, a pod is recreated with its name and claim within {RECREATE_TIMEOUT:g} s"
     observation = (
         f"{names}: one pod per name until the node was declared lost, {recreated.describe('recreated')}, "
-        f"{len(kept)} of {len(affected.claims)} claims kept"
+        f"{len(kept)} of {len(claims)} claims kept"
     )
-    if kept == affected.claims:
+    if kept == claims:
         duration.judge(judge, seen=observation, rule=rule)
     else:
         duration.missed(judge, seen=observation, rule=rule)

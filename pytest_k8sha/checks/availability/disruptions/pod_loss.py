@@ -181,7 +181,7 @@ def check_pod_deletion(
     - The requests go through the load balancer, or through a node port on a node that the fault
       does not affect. If the Service has neither, or its node port prefers nearby pods, the
       experiment creates a temporary NodePort Service, `k8sha-traffic-…`, for the same pods.
-    - Pods, nodes and EndpointSlices are polled five times a second. Client errors count until the
+    - Pods and EndpointSlices are polled five times a second. Client errors count until the
       recovery is complete. The report has durations such as the time until a pod was replaced, and
       `--k8sha-compare` compares them with an earlier record.
     - A Service whose workload lost no pod is not evaluated. One that did not respond before the

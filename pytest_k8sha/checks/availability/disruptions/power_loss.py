@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 from contextlib import suppress
-from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.checks.availability import control_sets
@@ -161,9 +160,7 @@ class PowerLosses:
             # checks then inject their own fault, and report the error.
             with suppress(K8shaError):
                 judges = dict(sharing.values())
-                rescheduling = Rescheduling(
-                    cluster, namespace, replace(inventory), judges, self._allowed
-                )
+                rescheduling = Rescheduling(cluster, namespace, inventory, judges, self._allowed)
 
         zones.lose(cluster, judge, inventory, threshold, rescheduling)
         if rescheduling:
@@ -209,15 +206,7 @@ def _copy_result(result: Judge, judge: Judge) -> None:
     judge.measures += result.measures
     judge.timelines += result.timelines
     judge.tables |= result.tables
-
-    for finding in result.findings:
-        if finding.is_failed:
-            # The judge that recorded it did not have the check's rule and remedy.
-            rule = finding.rule or judge.rule
-            remedy = finding.remedy or judge.remedy
-            judge.findings.append(replace(finding, rule=rule, remedy=remedy))
-        else:
-            judge.findings.append(finding)
+    judge.add(result.findings)  # which gives the failures this check's rule and remedy
 
 
 def _choose_domain(check_id: str, inventory: Inventory) -> Place:

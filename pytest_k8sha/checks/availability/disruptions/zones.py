@@ -80,7 +80,7 @@ def lose(
             waiter = threading.Thread(target=await_users, name="users", daemon=True)
             waiter.start()
             if rescheduling:
-                rescheduling.observe(experiment)
+                rescheduling.observe(experiment, recorder)
             waiter.join()  # each of its waits has a deadline
             run.stop()  # errors while the nodes return are not part of the loss
 

@@ -1,4 +1,4 @@
-"""Records the state of a cluster by polling its pods, nodes and endpoints.
+"""Records the state of a cluster by polling its pods and endpoints.
 
 Each state has the times of its request and its response, which bound the time of every change. A failed poll is
 omitted, which widens these bounds.
@@ -6,8 +6,9 @@ omitted, which widens these bounds.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
-from dataclasses import dataclass
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Self
 
 from pytest_k8sha.core import clock
@@ -15,12 +16,14 @@ from pytest_k8sha.core.errors import RequestError
 from pytest_k8sha.core.kubernetes import pod_diagnosis
 from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.kubernetes.endpoints import ready_endpoints, service_name_of
-from pytest_k8sha.core.kubernetes.objects import is_being_deleted, value_at
+from pytest_k8sha.core.kubernetes.objects import Object, is_being_deleted, value_at
+from pytest_k8sha.core.kubernetes.owners import owner_of, workload_reference
 from pytest_k8sha.core.kubernetes.pod_status import restart_count
-from pytest_k8sha.core.kubernetes.selectors import selects
+from pytest_k8sha.core.kubernetes.taints import seconds_until_eviction
 from pytest_k8sha.core.wait import eventually, wait_at_most
 from pytest_k8sha.experiments.probes.cluster_health.transition import ObservedTransition
 from pytest_k8sha.experiments.probes.polling import Poller
+from pytest_k8sha.models.workloads.workload import role_of
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
@@ -42,15 +45,19 @@ class PodState:
     namespace: str
     name: str
     node: str
-    labels: Mapping[str, str]
+    owner: str
+    """The UID of its controller, or of the controller of its ReplicaSet."""
     ready: bool
     leaving: bool
     restarts: int
     address: str
     trouble: str
+    role: str = ""
+    tolerated: float | None = 0.0
+    """The seconds for which it stays on a lost node; None is for ever."""
 
     @classmethod
-    def of(cls, pod: Mapping[str, Any]) -> PodState:
+    def of(cls, pod: Object, replica_sets: Mapping[str, Object]) -> PodState:
         meta = pod["metadata"]
         spec = pod.get("spec") or {}
         status = pod.get("status") or {}
@@ -59,12 +66,14 @@ class PodState:
             namespace=str(meta["namespace"]),
             name=str(meta["name"]),
             node=str(spec.get("nodeName") or ""),
-            labels=meta.get("labels") or {},
+            owner=workload_reference(pod, replica_sets).get("uid", ""),
             ready=is_ready(pod),
             leaving=is_being_deleted(pod),
             restarts=restart_count(pod),
             address=str(status.get("podIP") or ""),
             trouble=trouble(pod),
+            role=role_of(pod),
+            tolerated=seconds_until_eviction(pod),
         )
 
 
@@ -81,24 +90,32 @@ class ClusterState:
     """The result of one poll, which began at ``asked`` and ended at ``answered`` on the monotonic clock.
 
     ``pods`` is keyed by uid. ``serving`` holds, for each Service (namespace and name), the uids of the ready pods in
-    its EndpointSlices; ``nodes`` whether each node is Ready, and ``tainted`` the keys of its NoExecute taints.
+    its EndpointSlices.
     """
 
     asked: float
     answered: float
     pods: Mapping[str, PodState]
     serving: Mapping[tuple[str, str], frozenset[str]]
-    nodes: Mapping[str, bool]
-    tainted: Mapping[str, frozenset[str]]
 
     def of(self, workload: Workload) -> list[PodState]:
-        """Returns the pods that a workload selects."""
-        pods = [pod for pod in self.pods.values() if pod.namespace == workload.namespace]
-        return [pod for pod in pods if selects(workload.spec.get("selector"), dict(pod.labels))]
+        """Returns the pods that a workload controls, including terminating ones. A selector would also match those of a
+        canary release, and an operator's workload has none."""
+        owners = workload.controllers or [workload.uid]
+        pods = [pod for pod in self.pods.values() if pod.owner in owners]
+        return [pod for pod in pods if workload.role in {"", pod.role}]
 
     def ready(self, workload: Workload) -> list[PodState]:
         """Returns the pods of a workload that are ready and not being deleted."""
         return [pod for pod in self.of(workload) if pod.ready and not pod.leaving]
+
+    def ready_outside(self, workload: Workload, nodes: Container[str]) -> int:
+        """Counts the ready pods of a workload on other nodes than these."""
+        return sum(pod.node not in nodes for pod in self.ready(workload))
+
+    def has_moved(self, workload: Workload, nodes: Container[str]) -> bool:
+        """Returns whether all replicas of a workload are ready on other nodes than these."""
+        return self.ready_outside(workload, nodes) >= workload.replicas
 
     def troubles(self, workload: Workload) -> str:
         """Says what keeps the pods of a workload from being ready, or is empty."""
@@ -112,7 +129,7 @@ class StateRecorder(Poller):
         super().__init__("state")
         self._cluster = cluster
         self._states: list[ClusterState] = []
-        self.problems: list[str] = []
+        self._replica_sets: dict[str, Object] = {}
 
     def __enter__(self) -> Self:
         self._cluster.client.discovery.preferred  # noqa: B018 - read once here, not by the thread
@@ -151,12 +168,6 @@ class StateRecorder(Poller):
                 break
         return transition
 
-    def least(self, workload: Workload, *, since: float, until: float | None = None) -> int | None:
-        """Returns the lowest recorded number of ready pods of a workload; None without a state."""
-        return min(
-            (len(state.ready(workload)) for state in self.within(since, until)), default=None
-        )
-
     def until(self, so: Callable[[ClusterState], bool], *, timeout: float, what: str) -> bool:
         """Waits until a new state meets a condition. Returns False after ``timeout`` seconds, once one more state has
         been recorded."""
@@ -181,28 +192,38 @@ class StateRecorder(Poller):
 
     def look(self) -> float:
         started_at = clock.now()
-        try:
-            self._states.append(look(self._cluster))
-        except RequestError as error:
-            self.problems.append(str(error))
+        with suppress(RequestError):
+            state = look(self._cluster, self._replica_sets)
+            self._states.append(_sharing(state, self.last) if self._states else state)
         return POLL_INTERVAL - (clock.now() - started_at)
 
 
-def look(cluster: ConnectedCluster) -> ClusterState:
-    """Reads the state once. Raises `ApiError` and `TransportError`."""
+def look(cluster: ConnectedCluster, replica_sets: dict[str, Object]) -> ClusterState:
+    """Reads the state once. ``replica_sets`` has those that are known, by UID, and gets any new ones. Raises `ApiError`
+    and `TransportError`."""
     requested = clock.now()
     pods = cluster.resource("v1", "Pod").list()
     slices = cluster.resource("discovery.k8s.io/v1", "EndpointSlice").list()
-    nodes = cluster.resource("v1", "Node").list()
     answered = clock.now()
-    return ClusterState(
-        requested,
-        answered,
-        {p["metadata"]["uid"]: PodState.of(p) for p in pods},
-        serving(slices),
-        {n["metadata"]["name"]: is_ready(n) for n in nodes},
-        {n["metadata"]["name"]: _taints(n) for n in nodes},
-    )
+
+    owners = [owner for owner in map(owner_of, pods) if owner.get("kind") == "ReplicaSet"]
+    if any(owner["uid"] not in replica_sets for owner in owners):
+        for replica_set in cluster.resource("apps/v1", "ReplicaSet").list():
+            replica_sets[replica_set["metadata"]["uid"]] = replica_set
+
+    states = {pod["metadata"]["uid"]: PodState.of(pod, replica_sets) for pod in pods}
+    return ClusterState(requested, answered, states, serving(slices))
+
+
+def _sharing(state: ClusterState, earlier: ClusterState) -> ClusterState:
+    """Returns the state with the earlier one's objects for what has not changed, so that minutes of a large cluster fit
+    into memory."""
+    pods = {
+        uid: earlier.pods[uid] if pod == earlier.pods.get(uid) else pod
+        for uid, pod in state.pods.items()
+    }
+    endpoints = earlier.serving if state.serving == earlier.serving else state.serving
+    return replace(state, pods=pods, serving=endpoints)
 
 
 def serving(slices: Iterable[Mapping[str, Any]]) -> dict[tuple[str, str], frozenset[str]]:
@@ -215,8 +236,3 @@ def serving(slices: Iterable[Mapping[str, Any]]) -> dict[tuple[str, str], frozen
         uids = {uid for endpoint in ready if (uid := value_at(endpoint, "targetRef.uid"))}
         ready_uids[key] = ready_uids.get(key, frozenset()) | uids
     return ready_uids
-
-
-def _taints(node: Mapping[str, Any]) -> frozenset[str]:
-    taints = (node.get("spec") or {}).get("taints") or []
-    return frozenset(str(t["key"]) for t in taints if t.get("effect") == "NoExecute")

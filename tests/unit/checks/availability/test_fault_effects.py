@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import threading
 from contextlib import contextmanager, nullcontext
+from dataclasses import replace
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any, Self
 
@@ -18,6 +19,7 @@ from pytest_k8sha.checks.availability.disruptions import (
     scaling,
     zones,
 )
+from pytest_k8sha.checks.availability.disruptions.lost_nodes import AffectedWorkload
 from pytest_k8sha.checks.availability.networking import cluster_dns, sessions
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import NotEvaluated, TransportError
@@ -212,16 +214,15 @@ def test_questions_end_before_the_name_server_is_whole_again(
     assert probe.log == ["held", "halted", "recovered"]
 
 
-def seen(
-    name: str, node: str, *, leaving: bool = False, uid: str = "", app: str = "web"
-) -> PodState:
-    return PodState(uid or name, "shop", name, node, {"app": app}, True, leaving, 0, "", "")
+def seen(name: str, node: str, *, leaving: bool = False, uid: str = "") -> PodState:
+    owner = workload(name.partition("-")[0]).uid
+    return PodState(uid or name, "shop", name, node, owner, True, leaving, 0, "", "")
 
 
 def recorded(*looks: tuple[float, list[PodState]]) -> StateRecorder:
     made = StateRecorder.__new__(StateRecorder)
     made._states = [
-        ClusterState(at, at + 0.1, {p.uid: p for p in there}, {}, {}, {}) for at, there in looks
+        ClusterState(at, at + 0.1, {p.uid: p for p in there}, {}) for at, there in looks
     ]
     return made
 
@@ -239,7 +240,7 @@ def test_a_name_waits_only_after_an_eviction(
     evicted: float, tolerated: float | None, verdict: Verdict, says: str
 ) -> None:
     """The declaration itself evicts: a pod that stayed until then gave its controller no cause for a second one."""
-    ledger = workload("ledger", kind="StatefulSet", selector={"matchLabels": {"app": "web"}})
+    ledger = workload("ledger", kind="StatefulSet")
     first, second = seen("ledger-0", "node-1"), seen("ledger-0", "node-2", uid="second")
     looks = [
         (float(at), [seen("ledger-0", "node-1", leaving=at >= evicted)]) for at in range(1, 85)
@@ -250,7 +251,10 @@ def test_a_name_waits_only_after_an_eviction(
         Trial(),
         recorded(*looks, (85.0, [second])),
     )
-    there.shares, there.declared = [node_loss.AffectedWorkload(ledger, [first], tolerated)], 80.0
+    there.shares, there.declared = (
+        [AffectedWorkload(ledger, ["node-1"], [replace(first, tolerated=tolerated)])],
+        80.0,
+    )
     judge = Judge()
     node_loss.check_pod_identity(there, judge)
     assert judge.conclude()[0] is verdict, judge.findings
@@ -260,7 +264,7 @@ def test_a_name_waits_only_after_an_eviction(
 @pytest.mark.parametrize(("until", "verdict"), [(79, Verdict.PASSED), (40, Verdict.INCONCLUSIVE)])
 def test_a_name_is_watched_until_the_declaration(until: int, verdict: Verdict) -> None:
     """While the API does not answer it is unknown whether there is a second pod of the name."""
-    ledger = workload("ledger", kind="StatefulSet", selector={"matchLabels": {"app": "web"}})
+    ledger = workload("ledger", kind="StatefulSet")
     first, second = seen("ledger-0", "node-1"), seen("ledger-0", "node-2", uid="second")
     looks = [
         (float(at), [seen("ledger-0", "node-1", leaving=at >= 20)]) for at in range(1, until + 1)
@@ -271,7 +275,7 @@ def test_a_name_is_watched_until_the_declaration(until: int, verdict: Verdict) -
         Trial(),
         recorded(*looks, (85.0, [second])),
     )
-    there.shares, there.declared = [node_loss.AffectedWorkload(ledger, [first], 2.0)], 80.0
+    there.shares, there.declared = [AffectedWorkload(ledger, ["node-1"], [first])], 80.0
     judge = Judge()
     node_loss.check_pod_identity(there, judge)
     assert judge.conclude()[0] is verdict, judge.findings
@@ -279,7 +283,7 @@ def test_a_name_is_watched_until_the_declaration(until: int, verdict: Verdict) -
 
 def test_a_second_pod_of_a_name_is_a_breach_however_late() -> None:
     """Also where the first was evicted only just before the declaration."""
-    ledger = workload("ledger", kind="StatefulSet", selector={"matchLabels": {"app": "web"}})
+    ledger = workload("ledger", kind="StatefulSet")
     first, second = seen("ledger-0", "node-1"), seen("ledger-0", "node-2", uid="second")
     there = node_loss.NodeLossResult(
         "node-1",
@@ -287,7 +291,7 @@ def test_a_second_pod_of_a_name_is_a_breach_however_late() -> None:
         Trial(),
         recorded((1.0, [first]), (78.0, [second])),
     )
-    there.shares, there.declared = [node_loss.AffectedWorkload(ledger, [first], 2.0)], 80.0
+    there.shares, there.declared = [AffectedWorkload(ledger, ["node-1"], [first])], 80.0
     judge = Judge()
     node_loss.check_pod_identity(there, judge)
     assert detection.failures(judge) == [("StatefulSet shop/ledger", "duplicate-pod")]
@@ -329,7 +333,7 @@ class RecordedStates(StateRecorder):
         there = [
             seen("web-1", "node-1"),
             seen("web-2", "node-2"),
-            seen("api-0", "node-0", app="api"),
+            seen("api-0", "node-0"),
         ]
         self._states = recorded((0.0, there))._states
 
@@ -377,7 +381,6 @@ def test_a_service_that_lost_no_pod_is_not_judged(
         blocked={}, blockages={}, evicted={Hit("Pod", "web-1", "shop", "web-1"): 1.0}, left=[]
     )
     monkeypatch.setattr(draining, "NodesEngine", lambda *_, **__: engine)
-    monkeypatch.setattr(node_loss, "_claim_uids", lambda *_: {})
     for module in (draining, node_loss, zones):
         monkeypatch.setattr(module, "service_trial", unaffected_trial)
         monkeypatch.setattr(module, "StateRecorder", RecordedStates)
@@ -415,7 +418,6 @@ def test_answers_of_a_service_without_ready_endpoints_do_not_pass(endpoints, ver
     """A load balancer that still uses the old endpoints hides the outage that follows."""
     recorder = RecordedStates(None)
     recorder.last.serving["shop", "web"] = frozenset(endpoints)
-    monkeypatch.setattr(node_loss, "_claim_uids", lambda *_: {})
     monkeypatch.setattr(node_loss, "service_trial", unaffected_trial)
     monkeypatch.setattr(node_loss, "StateRecorder", lambda _: recorder)
     monkeypatch.setattr(faults, "Experiment", Fault)

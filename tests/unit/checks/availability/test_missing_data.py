@@ -39,7 +39,7 @@ class Away:
             else ["web-b-1", "new"][: 1 + self._returned]
         )
 
-    def look(self, _: Any) -> ClusterState:
+    def look(self, *_: Any) -> ClusterState:
         asked = clock.now()
         seen = [
             PodState(
@@ -47,7 +47,7 @@ class Away:
                 "shop",
                 name,
                 "a",
-                {"app": "web"},
+                "u-web",
                 ready=True,
                 leaving=False,
                 restarts=0,
@@ -57,7 +57,7 @@ class Away:
             for name in self.ready
         ]
         self._returned = self._returned or asked > self._gone + self._back
-        return ClusterState(asked, clock.now(), {pod.uid: pod for pod in seen}, {}, {}, {})
+        return ClusterState(asked, clock.now(), {pod.uid: pod for pod in seen}, {})
 
     def resolve(self, _: Any) -> Candidates:
         return Candidates((Target("Pod", "web-a-0", "shop", uid="web-a-0"),), 2, "pods")

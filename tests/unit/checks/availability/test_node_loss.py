@@ -4,17 +4,28 @@ from __future__ import annotations
 
 import pytest
 
-from pytest_k8sha.checks.availability.disruptions.pod_rescheduling import (
-    incomplete_workloads,
-    watched,
-)
+from pytest_k8sha.checks.availability.disruptions.lost_nodes import affected_by
+from pytest_k8sha.checks.availability.disruptions.pod_rescheduling import incomplete_workloads
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.kubernetes.taints import UNREACHABLE
 from pytest_k8sha.experiments.probes.cluster_health.failure_domains import choose, choose_zone
+from pytest_k8sha.experiments.probes.cluster_health.state_recorder import ClusterState, PodState
 from pytest_k8sha.experiments.probes.cluster_health.transition import ObservedTransition
 from tests.unit.workload_sample import inventory, nodes, pods, workload
 
 HERE = {"key": UNREACHABLE, "operator": "Exists", "effect": "NoExecute"}
+
+
+def state_of(objects):
+    states = {}
+    for pod in objects.pods:
+        name = pod["metadata"]["uid"] = pod["metadata"]["name"]
+        states[name] = PodState.of(pod, {})
+    return ClusterState(0.0, 0.0, states, {})
+
+
+def watched(objects, lost):
+    return affected_by(lost, objects.scalable, state_of(objects))
 
 
 def test_the_node_with_most_workloads_is_chosen() -> None:
@@ -24,7 +35,7 @@ def test_the_node_with_most_workloads_is_chosen() -> None:
         web, api, pods=[*pods(web, "node-0", "node-0", "node-2"), *pods(api, "node-2")]
     )
     assert choose(found).name == "node-2"
-    assert [one.name for one in watched(found, {"node-2"})] == [
+    assert [str(one.workload) for one in watched(found, {"node-2"})] == [
         "Deployment shop/web",
         "Deployment shop/api",
     ]
@@ -43,7 +54,7 @@ def test_a_zone_goes_with_all_of_its_nodes() -> None:
         web, api, nodes=nodes(6), pods=[*pods(web, "node-0", "node-1"), *pods(api, "node-4")]
     )
     place = choose_zone(found)
-    assert [one.name for one in watched(found, place.nodes)] == [
+    assert [str(one.workload) for one in watched(found, place.nodes)] == [
         "Deployment shop/web",
         "Deployment shop/api",
     ]
@@ -83,6 +94,6 @@ def test_what_was_not_whole_before_is_not_judged() -> None:
         *pods(far, "node-1"),
     ]
     found = inventory(web, api, far, pods=here)
-    assert incomplete_workloads(found, {"node-0"}) == {
+    assert incomplete_workloads(found.scalable, {"node-0"}, state_of(found)) == {
         "Deployment shop/api": "2 of 3 pods were ready"
     }

@@ -104,7 +104,7 @@ class World:
             self.hung = True
         assert pod == {}, "the user's own containers are left alone"
 
-    def look(self, _: Any) -> ClusterState:
+    def look(self, *_: Any) -> ClusterState:
         asked, hangs = clock.now(), unpullable_image.INIT_CONTAINER in self.initial[:1]
         # Those that had to go come back under other names.
         names = [f"old-{n}" for n in range(self.left if self.hung else 2)]
@@ -112,7 +112,7 @@ class World:
         pods = [self._pod(name) for name in names] + (
             [self._pod("new", self.trouble)] if hangs else []
         )
-        return ClusterState(asked, clock.now(), {pod.uid: pod for pod in pods}, {}, {}, {})
+        return ClusterState(asked, clock.now(), {pod.uid: pod for pod in pods}, {})
 
     def _pod(self, name: str, trouble: str = "") -> PodState:
         ready = name != "new"
@@ -121,7 +121,7 @@ class World:
             "shop",
             name,
             "a",
-            {"app": "web"},
+            "u-web",
             ready=ready,
             leaving=False,
             restarts=0,

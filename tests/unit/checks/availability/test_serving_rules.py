@@ -32,7 +32,7 @@ from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.experiments.faults import preflight
 from pytest_k8sha.experiments.faults.engine import Target as FaultTarget
 from pytest_k8sha.experiments.faults.engines.pods import PodsEngine
-from pytest_k8sha.experiments.faults.selection import Pods
+from pytest_k8sha.experiments.faults.spec import experiment_spec
 from pytest_k8sha.experiments.faults.trial import Trial
 from pytest_k8sha.experiments.probes import traffic_thresholds
 from pytest_k8sha.experiments.probes.cluster_health.failure_domains import Place
@@ -181,15 +181,17 @@ def test_the_engine_kills_the_chosen_container_or_else_the_first(chosen, killed)
     engine = PodsEngine(unconnected_cluster(), chosen)
     engine._pods = {target.uid: pod}
 
-    node, container_id = engine._container(target, Pods(namespaces=("shop",)))
+    spec = experiment_spec("kill", "container-kill", pods={"namespaces": ["shop"]})
 
-    assert node == "node-1"
-    assert container_id == f"containerd://{killed}"
+    container = engine._container(target, spec)
+
+    assert container.node == "node-1"
+    assert container.id == f"containerd://{killed}"
 
 
 def observed_target(name):
     """Returns a pod that was recorded before the fault, with its name as its UID."""
-    state = PodState(name, "shop", name, "a", {}, True, False, 0, "", "")
+    state = PodState(name, "shop", name, "a", "", True, False, 0, "", "")
     return pod_loss.PodTarget(workload(name), name, state)
 
 
@@ -324,7 +326,7 @@ DNS_POD = FaultTarget("Pod", "dns-1", "kube-system", "2")
 
 def judge_pod_loss(recovery):
     target = pod_loss.PodTarget(workload("web"), "web-1")
-    state = ClusterState(0, 0, {}, {}, {}, {})
+    state = ClusterState(0, 0, {}, {})
     judge = Judge()
 
     pod_loss._judge_recovery(judge, target, recovery, WITHIN_120_SECONDS, state, "delete")

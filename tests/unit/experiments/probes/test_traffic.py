@@ -26,6 +26,7 @@ from pytest_k8sha.experiments.probes.cluster_health.state_recorder import (
     ClusterState,
     PodState,
     StateRecorder,
+    look,
     serving,
     trouble,
 )
@@ -347,17 +348,36 @@ class TestNodePorts:
 
 
 def pod(uid, *, ready=True, terminating=False):
-    return PodState(uid, "shop", uid, "node-a", LABELS, ready, terminating, 0, "", "")
+    return PodState(uid, "shop", uid, "node-a", "w", ready, terminating, 0, "", "")
 
 
 def poll(started, ended, *pods):
-    return ClusterState(started, ended, {item.uid: item for item in pods}, {}, {}, {})
+    return ClusterState(started, ended, {item.uid: item for item in pods}, {})
 
 
 def recorder_with(*polls):
     recorder = StateRecorder.__new__(StateRecorder)
     recorder._states = list(polls)
     return recorder
+
+
+def controller(uid, kind="Deployment"):
+    return {"kind": kind, "uid": uid, "controller": True}
+
+
+def running_pod(name, owner):
+    metadata = {"name": name, "uid": name, "namespace": "shop", "labels": LABELS}
+    return {
+        "metadata": {**metadata, "ownerReferences": [owner]},
+        "spec": {"containers": [{"name": name}]},
+        "status": {"conditions": [{"type": "Ready", "status": "True"}]},
+    }
+
+
+def cluster_with(**objects):
+    return SimpleNamespace(
+        resource=lambda _, kind: SimpleNamespace(list=objects.get(kind, []).copy)
+    )
 
 
 def has_pod(uid):
@@ -395,12 +415,6 @@ class TestStateRecorder:
         elapsed = recorder.moment(has_pod("3"), since=0.0)
 
         assert (elapsed.lo, elapsed.hi) == (3, None)
-
-    def test_reports_the_lowest_number_of_ready_pods(self, recorder):
-        assert recorder.least(deployment(), since=0.0) == 0
-
-    def test_the_number_of_ready_pods_is_unknown_after_the_last_poll(self, recorder):
-        assert recorder.least(deployment(), since=4.0) is None
 
     def test_polls_cover_all_of_a_wait_that_times_out(self):
         """Otherwise a missed deadline would be inconclusive instead of failed."""
@@ -444,6 +458,30 @@ class TestStateRecorder:
 
         assert [ready.uid for ready in state.ready(deployment())] == ["1"]
 
+    def test_a_canary_release_with_the_same_labels_is_no_replica(self):
+        """Its pods would stand in for one that never came back."""
+        replica_sets = [
+            {"metadata": {"uid": f"{owner}-set", "ownerReferences": [controller(owner)]}}
+            for owner in ("w", "canary")
+        ]
+        pods = [
+            running_pod(owner, controller(f"{owner}-set", "ReplicaSet"))
+            for owner in ("w", "canary")
+        ]
+
+        state = look(cluster_with(Pod=pods, ReplicaSet=replica_sets), {})
+
+        assert [ready.name for ready in state.ready(deployment())] == ["w"]
+
+    def test_the_pods_of_an_operator_are_found_without_a_selector(self):
+        manifest = {"kind": "Kafka", "metadata": {"name": "queue", "namespace": "shop"}}
+        brokers = Workload(manifest, controllers=("set",), role="broker")
+        pods = [running_pod(role, controller("set")) for role in ("broker", "zookeeper")]
+
+        state = look(cluster_with(Pod=pods), {})
+
+        assert [ready.name for ready in state.ready(brokers)] == ["broker"]
+
     def test_the_endpoint_of_a_pod_serves_unless_it_is_marked_unready(self):
         metadata = {"namespace": "shop", "labels": {"kubernetes.io/service-name": "web"}}
         endpoints = [
@@ -477,7 +515,7 @@ def updated_deployment(**status):
         "selector": {"matchLabels": LABELS},
         "template": {"spec": {"containers": []}},
     }
-    metadata = {"name": "web", "namespace": "shop", "generation": 3}
+    metadata = {"name": "web", "namespace": "shop", "uid": "w", "generation": 3}
     complete = {
         "observedGeneration": 3,
         "replicas": 2,
