@@ -99,11 +99,11 @@ if TYPE_CHECKING:
     from pytest_k8sha.experiments.faults.spec import ManifestFormat as ManifestFormat
     from pytest_k8sha.experiments.federation.engines import FederationEngine as FederationEngine
     from pytest_k8sha.experiments.federation.hub import HubEngine as HubEngine
+    from pytest_k8sha.experiments.measurement import Measurement as Measurement
     from pytest_k8sha.experiments.meshes.mesh import ClusterFailover as ClusterFailover
     from pytest_k8sha.experiments.meshes.mesh import Enrollment as Enrollment
     from pytest_k8sha.experiments.meshes.mesh import MeshService as MeshService
     from pytest_k8sha.experiments.meshes.mesh import ServiceMesh as ServiceMesh
-    from pytest_k8sha.experiments.probes.measurement import Measurement as Measurement
     from pytest_k8sha.experiments.probes.metric_sources import MetricsClient as MetricsClient
     from pytest_k8sha.experiments.probes.metric_sources import MetricSource as MetricSource
     from pytest_k8sha.experiments.writes.data_loss.ledger_stores import LedgerStore

@@ -11,9 +11,9 @@ import pytest
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import Inconclusive, WaitTimeout
 from pytest_k8sha.core.wait import eventually
+from pytest_k8sha.experiments.measurement import Measurement, MeasurementResult
 from pytest_k8sha.experiments.probes.availability import Probe
 from pytest_k8sha.experiments.probes.interval import Interval, worst
-from pytest_k8sha.experiments.probes.measurement import Measurement, MeasurementResult
 from pytest_k8sha.experiments.probes.outage import Fault, Outage
 from pytest_k8sha.experiments.probes.sample import RequestOutcome, Sample
 from pytest_k8sha.experiments.writes.data_loss.ledger import Ledger
