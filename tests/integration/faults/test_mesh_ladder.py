@@ -86,7 +86,7 @@ def network_rule_of(experiment):
     return {"name": "partition", "source": f"{metadata['namespace']}/{metadata['name']}"}
 
 
-def force_recovery(cluster, experiment, *, timeout_scale=0.1, on_step=None, **options):
+def force_recovery(cluster, experiment, *, timeout_scale=0.1, **options):
     """Recovers an experiment, and returns the steps that were needed."""
     metadata = experiment["metadata"]
     options.setdefault("uid", metadata["uid"])
@@ -95,7 +95,7 @@ def force_recovery(cluster, experiment, *, timeout_scale=0.1, on_step=None, **op
         experiment["kind"],
         metadata["namespace"],
         metadata["name"],
-        steps=RecoverySteps(on_step, timeout_scale),
+        steps=RecoverySteps(timeout_scale),
         **options,
     )
     return recovery.force_recovery()
@@ -234,14 +234,12 @@ def recovery(cluster):
     rules = {"iptables": [network_rule_of(experiment), other_rule], "ipsets": [other_rule]}
     create_pod_network_chaos(cluster, namespace, "web-0", spec=rules)
 
-    reported_steps = []
-    steps = force_recovery(cluster, experiment, on_step=reported_steps.append)
+    steps = force_recovery(cluster, experiment)
     yield SimpleNamespace(
         namespace=namespace,
         experiment=experiment,
         other_rule=other_rule,
         steps=steps,
-        reported_steps=reported_steps,
     )
 
     cluster.delete_namespace(namespace, wait=False)
@@ -253,7 +251,6 @@ class TestStuckFinalizer:
         assert not experiment_exists(cluster, recovery.experiment)
 
     def test_each_step_is_reported_with_its_duration(self, recovery):
-        assert names(recovery.reported_steps) == names(recovery.steps)
         assert min(map(duration, recovery.steps)) >= 0
 
     def test_the_first_step_quotes_the_error_of_the_injection(self, recovery):
@@ -532,13 +529,12 @@ class TestLeaderLease:
     def test_a_ready_controller_without_a_lease_is_active(self, cluster):
         assert controller_lease.release_stale_lease(cluster) == ""
 
-    def test_a_stale_lease_is_reported_without_changing_it(self, cluster, lease):
+    def test_a_stale_lease_is_reported(self, cluster, lease):
         lease.create(renewTime=PAST)
 
-        reason = controller_lease.inactive_reason(cluster)
+        reason = controller_lease.release_stale_lease(cluster)
 
         assert "no Chaos Mesh controller is the leader: the Lease was last renewed" in reason
-        assert lease.holder() == LEASE_HOLDER
 
     def test_a_stale_lease_is_released(self, cluster, lease):
         lease.create(renewTime=PAST)

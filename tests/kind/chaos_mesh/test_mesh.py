@@ -4,6 +4,7 @@ passes nothing, whatever its controller says."""
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Callable
 from typing import Any
 
@@ -291,8 +292,8 @@ def test_a_pod_on_its_nodes_network_hangs_and_is_recovered(stage: Stage) -> None
         Inconclusive, match=r"not injected.*dangerous to inject network chaos on a pod"
     ):
         live.run()
-    assert isinstance(live.engine, ChaosMesh)
-    assert [rung.name for rung in live.engine.rungs][:3] == ["delete", "touch", "finalizer"]
+    steps = re.findall(r"(\w+) \([0-9.]+ s\): ", live.report.phase("recover").said)
+    assert steps[:3] == ["delete", "touch", "finalizer"]
     stage.nothing_is_left()
 
 

@@ -28,23 +28,49 @@ STALE_AFTER = 6.0
 """Seconds without a renewal after which no controller is active. The leader renews its Lease every two seconds."""
 
 
-def inactive_reason(cluster: ConnectedCluster) -> str:
-    """Explains why no controller is active. Empty if one is, or if that is unknown.
+def release_stale_lease(cluster: ConnectedCluster) -> str:
+    """Explains why no controller is active. Empty if one is, or if that is unknown. Releases the Lease of a terminated
+    controller, as a graceful shutdown would, so that the next one acquires it within seconds.
 
     Raises `TransportError`, or an `ApiError` other than 403.
     """
-    return _leadership(cluster, release=False)
+    try:
+        installation = install.find(cluster)
+        lease = (
+            _leases(cluster).find(LEASE, installation.namespace) if installation.elects else None
+        )
+    except NotEvaluated:
+        return ""
+    except ApiError as error:
+        if error.status != 403:
+            raise
+        return ""
 
+    if lease is None:
+        return installation.health
+    if not (lease.get("spec") or {}).get("holderIdentity"):
+        return (
+            installation.health or "no Chaos Mesh controller is the leader: the Lease has no holder"
+        )
 
-def release_stale_lease(cluster: ConnectedCluster) -> str:
-    """Like `inactive_reason`, but also releases the Lease of a terminated controller, as a graceful shutdown would. The
-    next controller then acquires it within seconds."""
-    return _leadership(cluster, release=True)
+    seconds = age(lease, server_time(cluster))
+    if seconds is None or seconds <= STALE_AFTER:
+        return installation.health
+    if has_ended(lease, install.controllers(cluster, installation.namespace)):
+        version = lease["metadata"]["resourceVersion"]  # conflicts if the Lease has changed since
+        body = {"metadata": {"resourceVersion": version}, "spec": {"holderIdentity": None}}
+        with ApiError.suppress(403, 404, 409):  # after a refusal, wait for the Lease to expire
+            _leases(cluster).patch(LEASE, body, installation.namespace)
+
+    reason = (
+        f"no Chaos Mesh controller is the leader: the Lease was last renewed {seconds:.0f} s ago"
+    )
+    return installation.health or reason
 
 
 def leading_since(cluster: ConnectedCluster) -> datetime | None:
-    """Returns when the current controller became active, or None if that is unknown. Raises as `inactive_reason`
-    does."""
+    """Returns when the current controller became active, or None if that is unknown. Raises as
+    `release_stale_lease` does."""
     with suppress(NotEvaluated), ApiError.suppress(403):
         installation = install.find(cluster)
         if not installation.elects:
@@ -85,43 +111,6 @@ def has_ended(lease: Mapping[str, Any], pods: Iterable[Mapping[str, Any]]) -> bo
         if may_hold and any(start <= renewed for start in _starts([pod])):
             return False
     return True
-
-
-def _leadership(cluster: ConnectedCluster, *, release: bool) -> str:
-    """Returns why no controller is active; empty if one is, or if that is unknown. With ``release``, also clears the
-    holder of a stale Lease whose process has ended."""
-    try:
-        installation = install.find(cluster)
-        lease = (
-            _leases(cluster).find(LEASE, installation.namespace) if installation.elects else None
-        )
-    except NotEvaluated:
-        return ""
-    except ApiError as error:
-        if error.status != 403:
-            raise
-        return ""
-
-    if lease is None:
-        return installation.health
-    if not (lease.get("spec") or {}).get("holderIdentity"):
-        return (
-            installation.health or "no Chaos Mesh controller is the leader: the Lease has no holder"
-        )
-
-    seconds = age(lease, server_time(cluster))
-    if seconds is None or seconds <= STALE_AFTER:
-        return installation.health
-    if release and has_ended(lease, install.controllers(cluster, installation.namespace)):
-        version = lease["metadata"]["resourceVersion"]  # conflicts if the Lease has changed since
-        body = {"metadata": {"resourceVersion": version}, "spec": {"holderIdentity": None}}
-        with ApiError.suppress(403, 404, 409):  # after a refusal, wait for the Lease to expire
-            _leases(cluster).patch(LEASE, body, installation.namespace)
-
-    reason = (
-        f"no Chaos Mesh controller is the leader: the Lease was last renewed {seconds:.0f} s ago"
-    )
-    return installation.health or reason
 
 
 def _leases(cluster: ConnectedCluster) -> Resource:

@@ -12,7 +12,7 @@ from pytest_k8sha.core.kubernetes.conditions import is_ready
 from pytest_k8sha.core.kubernetes.objects import labels_of
 from pytest_k8sha.core.kubernetes.selectors import selects
 from pytest_k8sha.experiments.faults.chaos_mesh import network_effects, value_formats
-from pytest_k8sha.experiments.faults.effects.before_after import Command, Commands, Proxied, port_of
+from pytest_k8sha.experiments.faults.effects.before_after import Command, Proxied, port_of
 from pytest_k8sha.experiments.faults.effects.clock_skew import MIN_OFFSET, Clocks
 from pytest_k8sha.experiments.faults.effects.meters import (
     Containers,
@@ -131,8 +131,7 @@ def custom_meter(cluster: ConnectedCluster, measure: Measure, hit: Collection[Ob
             key=lambda name: (name not in target_names, name),
         )
 
-    command = Command(measure.namespace, pod, measure.command, measure.container)
-    return Commands(cluster, [command], measure.effect, by=measure.by)
+    return Command(cluster, measure, pod)
 
 
 def _slower(

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.cleanup import undo
 from pytest_k8sha.core.errors import Inconclusive, UsageError
@@ -21,19 +21,18 @@ from pytest_k8sha.core.kubernetes.well_known_labels import ARCHITECTURE
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.experiments.faults import preflight
-from pytest_k8sha.experiments.faults.chaos_mesh import controller_lease, effects, install
+from pytest_k8sha.experiments.faults.chaos_mesh import effects, install
 from pytest_k8sha.experiments.faults.chaos_mesh.embedded_experiments import (
     API_VERSION,
     EmbeddedExperiment,
 )
 from pytest_k8sha.experiments.faults.chaos_mesh.forced_recovery import (
-    ForcedRecovery,
     started,
+    take_back,
     undo_entry,
 )
 from pytest_k8sha.experiments.faults.chaos_mesh.leftovers import CHILDREN
 from pytest_k8sha.experiments.faults.chaos_mesh.manifest import HOSTS, MeshObject
-from pytest_k8sha.experiments.faults.chaos_mesh.recovery_steps import RecoveryStep, RecoverySteps
 from pytest_k8sha.experiments.faults.chaos_mesh.selection import Selection
 from pytest_k8sha.experiments.faults.chaos_mesh.status import Status
 from pytest_k8sha.experiments.faults.effects.meters import (
@@ -86,14 +85,13 @@ class ChaosMesh:
         self._active_meter: Meter | None = None
         self._lasting: list[tuple[Meter, list[Object]]] = []
         """The meters of the faults that must be undone, each with the affected pods."""
-        self._created: tuple[str, str, str, str] | None = None
-        """The kind, namespace, name and UID of the object in the cluster."""
+        self._created: tuple[str, str, str] | None = None
+        """The kind, namespace and unique name of the object in the cluster."""
         self._child_kinds: tuple[str, ...] = ()
         """The kinds of the child objects that the experiment may create."""
+        self._undo_spec: dict[str, Any] = {}
         self._entry = 0
         self._recovered = False
-        self.rungs: list[RecoveryStep] = []
-        """The steps of all recoveries so far."""
 
     def resolve(self, order: ExperimentSpec) -> Candidates:
         """Returns the pods that the manifest's selectors match. The seed decides which of them the mode picks."""
@@ -333,15 +331,14 @@ class ChaosMesh:
         self._child_kinds = mesh.starts
 
         # The journal comes first, so that `k8sha recover` finds the object after a SIGKILL.
-        entry = undo_entry(mesh, name, self._affected_pods())
+        self._undo_spec = undo_entry(mesh, name, self._affected_pods())
         self._entry = undo.begin(
-            self._cluster, f"{mesh.sent} {mesh.namespace}/{name}", undo_spec=entry
+            self._cluster, f"{mesh.sent} {mesh.namespace}/{name}", undo_spec=self._undo_spec
         )
 
         # The object may exist even if the response is lost.
-        self._created = (mesh.sent, mesh.namespace, name, "")
-        created = self._cluster.resource(API_VERSION, mesh.sent).create(manifest, mesh.namespace)
-        self._created = (mesh.sent, mesh.namespace, name, created["metadata"]["uid"])
+        self._created = (mesh.sent, mesh.namespace, name)
+        self._cluster.resource(API_VERSION, mesh.sent).create(manifest, mesh.namespace)
 
     def observe(self, plan: Plan) -> Observation:
         """Whether the controller reports the fault as injected **and** its effect is measured."""
@@ -365,7 +362,7 @@ class ChaosMesh:
             return "nothing was created"
 
         mesh = MeshObject.of(plan.order)
-        kind, namespace, name, _ = self._created
+        kind, namespace, name = self._created
         obj = self._cluster.resource(API_VERSION, kind).find(name, namespace)
         if obj is None:
             return f"{kind} {namespace}/{name} no longer exists"
@@ -421,22 +418,11 @@ class ChaosMesh:
             self._stop_meters()
             return ""
 
-        steps = RecoverySteps()
-        idle = partial(controller_lease.release_stale_lease, self._cluster)
-        leads = partial(controller_lease.leading_since, self._cluster)
-        pods = tuple(self._affected_pods())
-        recovery = ForcedRecovery(
-            self._cluster.client, *self._created, steps, idle, pods, leads, self._child_kinds
-        )
-        try:
-            recovery.force_recovery()
-        finally:
-            self.rungs += steps.done
-
+        steps = take_back(self._cluster, self._undo_spec)
         undo.end(self._cluster, self._entry)
         self._created = None
         self._recovered = True
-        return "; ".join(map(str, steps.done))
+        return steps
 
     def pause(self, timeout: float = 60.0) -> None:
         """Pauses a persistent fault and waits until its effect is gone. Its duration keeps running.
@@ -460,7 +446,7 @@ class ChaosMesh:
         """Sets the annotation that pauses the fault, or removes it if ``value`` is None."""
         if self._created is None or self._created[0] in HOSTS:
             raise Inconclusive("there is no single fault that could be paused")
-        kind, namespace, name, _ = self._created
+        kind, namespace, name = self._created
         body = {"metadata": {"annotations": {PAUSED: value}}}
         self._cluster.resource(API_VERSION, kind).patch(name, body, namespace)
 
@@ -508,7 +494,7 @@ class ChaosMesh:
         if self._created is None:
             return "nothing was created"
 
-        kind, namespace, name, _ = self._created
+        kind, namespace, name = self._created
         reason = f"{part.host} {name} has not started its {part.title}"
         children = started(self._cluster.client, kind, namespace, name, self._child_kinds)
         for child_kind, metadata in children:

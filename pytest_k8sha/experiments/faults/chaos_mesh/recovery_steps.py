@@ -37,9 +37,8 @@ class RecoveryStep:
 
 @dataclass
 class RecoverySteps:
-    """The completed steps, in order. ``tell`` is called with each. ``wait`` scales every timeout, for tests."""
+    """The completed steps, in order. ``wait`` scales every timeout, for tests."""
 
-    tell: Callable[[RecoveryStep], None] | None = None
     wait: float = 1.0
     done: list[RecoveryStep] = field(default_factory=list)
     clock: _clock.Deadline = field(default_factory=lambda: _clock.Deadline(0))
@@ -51,10 +50,7 @@ class RecoverySteps:
 
     def add(self, name: str, began: float, outcome: str) -> None:
         """Records a step that started at ``began`` and has just ended."""
-        step = RecoveryStep(name, began, self.now, outcome)
-        self.done.append(step)
-        if self.tell is not None:
-            self.tell(step)
+        self.done.append(RecoveryStep(name, began, self.now, outcome))
 
     def change(self, subject: str, act: Callable[[], object]) -> None:
         """Sends a change to ``subject``, and retries while the Chaos Mesh webhooks do not respond.

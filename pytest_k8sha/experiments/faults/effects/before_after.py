@@ -31,6 +31,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.experiments.faults.engine import Observation
+    from pytest_k8sha.experiments.faults.spec import Measure
 
 
 BASELINE_ATTEMPTS = 3
@@ -47,6 +48,8 @@ CONFIRMATIONS = 2
 
 RESPONSE_TIMEOUT = 2.0
 """Seconds after which a pod counts as unresponsive, or ten times its baseline if that is longer."""
+
+COMMAND_TIMEOUT = 10.0
 
 UNREACHED = "trying to reach service"
 """The API server's message for an unreachable pod (``k8s.io/apimachinery/pkg/util/proxy/transport.go``)."""
@@ -284,63 +287,37 @@ def port_of(pod: Object, container: str = "") -> int:
     return next(iter(tcp_ports(containers)), 0)
 
 
-@dataclass(frozen=True)
-class Command:
-    """A command to run in a container. Exit code 0 means success."""
-
-    namespace: str
-    pod: str
-    argv: tuple[str, ...]
-    container: str = ""
-    timeout: float = 10.0
-
-    def __str__(self) -> str:
-        return f"{' '.join(self.argv)} in {self.namespace}/{self.pod}"
-
-
-class Commands(BeforeAfterMeter):
-    """Runs commands in pods that the fault affects, such as ``agnhost connect`` across a partition.
+class Command(BeforeAfterMeter):
+    """Runs the command of ``measure`` in a ``pod`` that the fault affects. Exit code 0 means success.
 
     A command that cannot be run or does not finish proves nothing about the network, and does not count as an effect.
-    Give each command its own timeout.
     """
 
-    def __init__(
-        self,
-        cluster: ConnectedCluster,
-        commands: Sequence[Command],
-        effect: Effect,
-        *,
-        by: float = 0.0,
-    ) -> None:
-        super().__init__(effect, by=by)
+    def __init__(self, cluster: ConnectedCluster, measure: Measure, pod: str) -> None:
+        super().__init__(measure.effect, by=measure.by)
         self._cluster = cluster
-        self._commands = {str(command): command for command in commands}
+        self._measure = measure
+        self._pod = pod
 
     def names(self) -> list[str]:
-        return list(self._commands)
+        return [f"{' '.join(self._measure.command)} in {self._measure.namespace}/{self._pod}"]
 
-    def attempt(self, name: str) -> AttemptResult:
-        return run(self._cluster, self._commands[name])
+    def attempt(self, name: str) -> AttemptResult:  # noqa: ARG002 - there is only one
+        measure = self._measure
+        deadline = clock.Deadline(COMMAND_TIMEOUT)
+        try:
+            result = execute(
+                self._cluster.client,
+                self._pod,
+                measure.namespace,
+                measure.command,
+                container=measure.container,
+                timeout=COMMAND_TIMEOUT,
+            )
+        except RequestError as error:
+            raise Inconclusive(f"the command could not be run: {error}") from error
 
-
-def run(cluster: ConnectedCluster, command: Command) -> AttemptResult:
-    """Runs a command in a pod. Raises `Inconclusive` if it cannot be run or does not finish in time."""
-    pod = command.pod
-    namespace = command.namespace
-    timeout = command.timeout
-    deadline = clock.Deadline(timeout)
-    try:
-        result = execute(
-            cluster.client,
-            pod,
-            namespace,
-            command.argv,
-            container=command.container,
-            timeout=timeout,
+        description = f"exit code {result.code}: {(result.stderr or result.stdout).strip()[:200]}"
+        return AttemptResult(
+            result.code == 0, deadline.spent, description, result.stdout.strip()[:200]
         )
-    except RequestError as error:
-        raise Inconclusive(f"the command could not be run: {error}") from error
-
-    description = f"exit code {result.code}: {(result.stderr or result.stdout).strip()[:200]}"
-    return AttemptResult(result.code == 0, deadline.spent, description, result.stdout.strip()[:200])

@@ -42,7 +42,7 @@ def test_a_measure_of_its_own_counts_while_the_fault_is_there(
     used = engine.ChaosMesh(cluster, meter=Always())
     used._selected, used._created = (
         [(part, []) for part in mesh.parts],
-        ("Workflow", "shop", "both-1", ""),
+        ("Workflow", "shop", "both-1"),
     )
     meter = used._meters(mesh)
 
@@ -73,7 +73,7 @@ def test_an_experiment_does_not_count_for_one_whose_name_begins_its_own(
         for name in ("cut", "cut-more")
     )
     used = engine.ChaosMesh(cluster)
-    used._selected, used._created = [(first, []), (second, [])], ("Workflow", "shop", "both-1", "")
+    used._selected, used._created = [(first, []), (second, [])], ("Workflow", "shop", "both-1")
     assert "has not started" in used._unstarted(first)
     assert used._unstarted(second) == ""
 
