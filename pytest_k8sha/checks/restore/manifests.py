@@ -260,7 +260,9 @@ def check_backup_age(
     about = manifest_backup.good.about
     if not about:
         name = manifest_backup.path.name
-        problem = f"the backup {name} has no metadata.json from `k8sha backup`, so its age is unknown"
+        problem = (
+            f"the backup {name} has no metadata.json from `k8sha backup`, so its age is unknown"
+        )
         raise NotEvaluated(problem)
 
     ref = ObjectRef.for_name("backup")
