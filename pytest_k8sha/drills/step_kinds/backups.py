@@ -99,7 +99,7 @@ class Backups:
         backup = self._read(cluster, source)
         fault = Fault(step.name, clock.now(), clock.now())
         if context.armed:
-            context.monitor.faults.append(fault)
+            context.monitor.mark(fault)
             context.fault = context.fault or fault
 
         if not backup.is_etcd:
