@@ -4,6 +4,13 @@ import pytest
 
 from pytest_k8sha import ApiError, K8shaError
 
+SERVICE = {
+    "apiVersion": "v1",
+    "kind": "Service",
+    "metadata": {"name": "web"},
+    "spec": {"selector": {"app": "web"}, "ports": [{"port": 80}]},
+}
+
 
 def deployment(replicas):
     template = {
@@ -32,7 +39,7 @@ def shop(cluster):
 @pytest.fixture(scope="module")
 def blog(cluster):
     def install():
-        cluster.apply(deployment(1))
+        cluster.apply([deployment(1), SERVICE])
         return cluster.namespace
 
     return cluster.in_namespace(cluster.once("blog", install))
@@ -66,6 +73,7 @@ def test_a_check_evaluates_only_the_bound_namespace(cluster, shop, blog):
 def test_a_check_evaluates_a_namespace_that_only_resource_wrote_to(cluster):
     other = cluster.create_namespace("other")
     cluster.resource("apps/v1", "Deployment").create(deployment(1), other)
+    cluster.resource("v1", "Service").create(SERVICE, other)
 
     with pytest.raises(AssertionError, match=other):
         cluster.check("AVL-WRK-001")
