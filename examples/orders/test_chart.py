@@ -1,4 +1,4 @@
-"""pytest --k8sha-cluster dev=kind, with helm on PATH"""
+"""pytest test_chart.py --k8sha-cluster dev=kind, with helm on PATH"""
 
 import secrets
 

@@ -55,7 +55,7 @@ def test_the_chart_with_a_database(team: Team, postgres_image: str) -> None:
     values.write_text(
         values.read_text().replace("postgres:17", postgres_image).replace("999", "5432")
     )
-    team.passes(DEV, "orders")
+    team.passes(f"test_chart.py {DEV}", "orders")
 
 
 def test_the_shop_under_faults(team: Team) -> None:
