@@ -65,10 +65,9 @@ steps:
         loseData: true
         pods: {namespaces: [any-fault], names: [web-2]}
         accept: [outage]
-- name: Slow the replies of a minority
+- name: Drop what a minority sends
   experiment:
-    action: delay
-    latency: 100ms
+    action: partition
     direction: egress
     pods: {namespaces: [any-fault], count: minority}
 - name: Lose the cluster
