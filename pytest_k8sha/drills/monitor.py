@@ -87,6 +87,7 @@ class Monitor(TrafficDriver):
             samples = source.samples()
             latest = max((sample.done or sample.scheduled for sample in samples), default=0.0)
             silence = clock.now() - latest
+            # More than `Abort.look` allows: a database takes one write at a time, so one that hangs stops all samples.
             longest_window = max(clause.over for clause in abort.clauses)
             if silence > 2 * source.timeout + LATE + longest_window:
                 return f"no data for the abort condition: no sample of the {source.name} for {silence:.0f} s"

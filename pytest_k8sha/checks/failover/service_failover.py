@@ -76,7 +76,7 @@ def check_cluster_loss(failover: DrillEnvironment, cluster_lost: Trial, judge: J
     than the primary served users before the fault, regardless of the mechanism's status.
 
     For a service without the ledger protocol, only reads are measured. It counts as recovered after
-    one second of successful reads, or up to five if only some of the reads were failing.
+    20 consecutive successful reads, or more if only some of the reads were failing.
 
     The following applies to all checks of a failover plan. Without a plan, they are not evaluated.
 

@@ -26,6 +26,8 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.experiments.failover.plan import Plan
 
+STEADY_READS = 20
+"""The least reads in a row that show a recovery. Members may share the reads, so a short run can be chance."""
 STATUS_PERIOD = 0.2
 NAME_THE_MEMBER = "set service.header or service.body to identify the cluster that sent a response"
 
@@ -49,6 +51,7 @@ class ReadTraffic(Traffic):
         self.by_status = not (target.instance or target.parse)
         self._poll()
         self._start_probe(target)
+        self.probe.stable = STEADY_READS / self.rate
 
         # That many reads also show whether the members share them.
         def is_served() -> bool:
@@ -81,7 +84,8 @@ class ReadTraffic(Traffic):
             else sample
             for sample in self.probe.samples()
         ]
-        after_fault = [sample for sample in steady(without_first) if sample.sent > fault.start]
+        by_others = steady(without_first, stable=self.probe.stable)
+        after_fault = [sample for sample in by_others if sample.sent > fault.start]
         return any(map(self._member, after_fault)) and self.served(fault)
 
     def _poll(self) -> None:

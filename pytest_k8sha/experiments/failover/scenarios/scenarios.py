@@ -131,7 +131,9 @@ def _await_takeover(stage: DrillEnvironment, traffic: Traffic, fault: Fault) -> 
         recoveries = [source.outage().recovery_of(fault) for source in traffic.sources]
         return traffic.served(fault) or worst(recoveries).lo > rto
 
-    traffic.until(is_decided, LONGEST_STEADY, "the recovery is confirmed")
+    traffic.until(
+        is_decided, max(LONGEST_STEADY, traffic.probe.stable), "the recovery is confirmed"
+    )
     return taken_over()
 
 
