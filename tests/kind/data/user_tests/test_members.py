@@ -4,8 +4,9 @@ import os
 
 import pytest
 
-from pytest_k8sha import Inconclusive, UsageError
+from pytest_k8sha import Inconclusive
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.errors import UsageError
 
 STORE = "statefulset/store"
 PODS = ["store-0", "store-1", "store-2"]
