@@ -110,8 +110,8 @@ class Cluster(ConnectedCluster):
         request: bytes = b"",
         objective: str | None = None,
     ) -> AbstractContextManager[TrafficStats]:
-        """Sends ``rate`` requests per second to a Service, a URL or a `pytest_k8sha.Target`, and yields their
-        results::
+        """Sends ``rate`` requests per second to a Service, a URL, a `pytest_k8sha.Target` or a function, and yields
+        their results::
 
             with cluster.traffic("service/shop", objective="downtime <= 2s"):
                 cluster.restart("deployment/shop")
@@ -128,10 +128,14 @@ class Cluster(ConnectedCluster):
         health service, or the method that ``path`` names, such as ``/shop.Catalog/GetProduct``, with the serialized
         message ``request``.
 
+        A function, plain or ``async``, takes no argument, and sends one request with
+        [your own client](fault-injection.md#your-own-client). It fails if it raises, returns False, or has not returned
+        after ``timeout`` seconds.
+
         Raises `Inconclusive` if requests fail before the block, or were not sent continuously, if the objective can
         be neither confirmed nor refuted, and if the standby never served.
 
-        Each request is a GET on a new connection, to the Service's load balancer or else to its node port. If the
+        Each request to a Service is a GET on a new connection, to its load balancer or else to its node port. If the
         Service has no node port, or would pin one client to some of its pods, a temporary copy of the Service tracks
         its selector and port. With ``standby``, the first cluster has half of ``timeout`` to respond.
 

@@ -81,12 +81,13 @@ def test_probe_that_ends_before_the_fault(cluster, url):
 """
 
 TWO_FAULTS = """
-from pytest_k8sha import K8shaError
-
 def test_it(cluster, chaos):
     cluster.apply("cart.yaml")
-    with chaos.running("cordon.yaml"), pytest.raises(K8shaError, match="close-a-node"):
-        cluster.kill("deployment/cart")
+    with chaos.running("cordon.yaml"):
+        killed = cluster.kill("deployment/cart")
+        assert any(node["spec"].get("unschedulable") for node in cluster.resource("v1", "Node").list())
+
+    assert killed not in [pod["metadata"]["name"] for pod in cluster.pods("deployment/cart")]
 """
 
 
@@ -109,7 +110,7 @@ def test_a_measurement_needs_a_fault_or_a_change(real: Inner) -> None:
     }
 
 
-def test_the_refusal_of_a_second_fault_names_the_first(real: Inner) -> None:
+def test_a_fault_runs_inside_the_block_of_an_experiment_file(real: Inner) -> None:
     real.pytester.makefile(".yaml", cart=WORKLOAD, cordon=CORDON)
     real.write(TWO_FAULTS)
 

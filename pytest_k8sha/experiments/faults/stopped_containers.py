@@ -39,7 +39,7 @@ def stopped(cluster: ConnectedCluster, pod: Object, container: str) -> Iterator[
     The caller holds the `ClusterLock`. Raises `Inconclusive` if the container might come back with another image, does
     not stop, or is running again at the end of the block.
     """
-    _require_same_image(pod, container)
+    require_same_image(pod, container)
 
     name = name_of(pod)
     namespace = pod["metadata"]["namespace"]
@@ -77,7 +77,7 @@ def stopped(cluster: ConnectedCluster, pod: Object, container: str) -> Iterator[
         undo.end(cluster, entry)
 
 
-def _require_same_image(pod: Object, container: str) -> None:
+def require_same_image(pod: Object, container: str) -> None:
     """Raises `Inconclusive` if the restart would pull a tag that may have moved.
 
     That would upgrade one member of a replicated program, and perhaps migrate its data.

@@ -45,6 +45,10 @@ class StoppedPodsEngine(PodsEngine):
         for target in plan.targets:
             pod = self._pods[target.uid]
             names = [name] if name else [each["name"] for each in pod["spec"]["containers"]]
+            if not self._cluster.guard.owns(target.namespace):
+                for each in names:
+                    stopped_containers.require_same_image(pod, each)
+
             self._stopped[target.uid] = [Container(self._cluster, pod, each) for each in names]
             self._entries[target.uid] = [
                 stopped_containers.journal(self._cluster, pod, each) for each in names

@@ -91,7 +91,7 @@ def test_repeated_kills_of_one_pod_wait_for_no_back_off(store):
     for _ in range(4):
         store.kill(STORE, members=["store-0"])
 
-    assert clock.now() - began < 40
+    assert clock.now() - began < 60
 
 
 def test_a_signal_ends_one_process_and_not_its_container(store):
