@@ -56,11 +56,6 @@ def deployment(name: str, *, near: str = "") -> dict[str, Any]:
     }
 
 
-def pods(cluster: ConnectedCluster, namespace: str, name: str) -> list[dict[str, Any]]:
-    """Returns the pods of the canary ``name``."""
-    return cluster.resource("v1", "Pod").list(namespace, labels=f"{LABEL}={name}")
-
-
 def placed(
     cluster: ConnectedCluster, namespace: str, name: str, *, near: str = "", timeout: float = PLACED
 ) -> str:
