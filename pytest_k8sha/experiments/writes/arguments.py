@@ -42,7 +42,7 @@ class WritesSpec:
     standby: Any
     timeout: float
     consumes: bool = False
-    allow: Collection[str] = ()
+    allow: Any = ()
 
 
 @dataclass
