@@ -141,17 +141,21 @@ class ExperimentRunner:
                 yield live
         finally:
             self.reports.append(live.report)
-
-            # The probe may not follow the faults, and a fault without a proved effect is not announced.
-            fault = live.report.as_fault() if event is None else event.fault
-            if probe and fault and fault not in probe.faults:
-                probe.faults.append(fault)
+            if probe:
+                _mark(probe, live, event)
             judge.table(
                 f"experiment {order.name}", [phase.as_dict() for phase in live.report.phases]
             )
 
         steady = live.report.phase("steady after").said
         judge.passed(f"experiment {order.name}", f"{live.report.effect}; undone: {steady}")
+
+
+def _mark(probe: Probe, experiment: Experiment, event: FaultEvent | None) -> None:
+    """Marks a fault that the probe lacks: it may not follow faults, and one without a proved effect has no event."""
+    fault = event.fault if event else experiment.report.as_fault()
+    if fault and fault not in probe.faults:
+        probe.faults.append(fault)
 
 
 def compared(quiet: Outage, hurt: Outage) -> dict[str, dict[str, Any]]:
