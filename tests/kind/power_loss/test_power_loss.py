@@ -91,7 +91,7 @@ def verdicts(team, selection):
 
 
 def test_files_keep_what_was_synced_and_lose_the_rest(team, host):
-    assert verdicts(team, "test_files") == ["passed"] * 4
+    assert verdicts(team, "test_files") == ["passed"] * 5
     host.await_loop_devices("k8sha-power-", 2)
 
 

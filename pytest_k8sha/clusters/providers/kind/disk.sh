@@ -107,11 +107,19 @@ step_mount() {
   is_mounted "$image" $volumes || attach "$image" $volumes
 }
 
-# pause CONTAINER… pauses these, and every other container that could write to the disk.
+# pause before|after CONTAINER… pauses these, and every other container that could write to the disk. The first argument
+# says when the marker that is not synced is written.
 step_pause() {
-  local device id pid
+  local when=$1 device id pid
+  shift
   is_mounted "$image" $volumes || fail "the node's disk is not mounted at $volumes"
   device=$(mountpoint --fs-devno $volumes)
+
+  cat /proc/sys/kernel/random/uuid > $state/token
+  if [ "$when" = before ]; then
+    mark unsynced
+    sleep 0.2 # makes it older than the last writes of the containers
+  fi
 
   printf '%s\n' "$@" > $state/targets
   tasks RUNNING | while read -r id pid; do
@@ -122,9 +130,8 @@ step_pause() {
   # Unlike SIGSTOP, the cgroup freezer also keeps `kubectl exec` from starting a new writer.
   cat $state/targets $state/others | each pause
 
-  cat /proc/sys/kernel/random/uuid > $state/token
   mark synced fdatasync
-  mark unsynced
+  [ "$when" = before ] || mark unsynced
   disk_writes > $state/writes
   require_paused_targets
 }
@@ -141,7 +148,9 @@ step_copy() {
 
   attach "$image.copy" $home/copy
   [ "$(cat $home/copy/.synced)" = "$(cat $state/token)" ] || fail "the copy of the disk lacks a synced write"
-  [ "$(cat $home/copy/.unsynced)" != "$(cat $state/token)" ] || fail "the copy of the disk has a write that was not synced"
+  if [ "$(cat $home/copy/.unsynced)" = "$(cat $state/token)" ]; then
+    fail "the copy of the disk has a write that was not synced" $DISK_CHANGED
+  fi
 }
 
 # revert NAME… replaces the files of these volumes with those of the copy.

@@ -24,12 +24,12 @@ VOLUMES = PurePosixPath("/var/local-path-provisioner")
 """Where the disk is mounted: kind's default StorageClass creates a directory here for each volume."""
 
 _DISK_CHANGED = 75
-"""The exit code of the script if the disk was written to during the copy."""
+"""The exit code of the script for `DiskChanged`."""
 _TIMEOUT = 300.0
 
 
 class DiskChanged(Inconclusive):
-    """The kernel wrote cached data to the disk after the containers were paused, so the copy has too much."""
+    """The kernel wrote cached data to the disk at the moment of the power loss, so the copy has too much."""
 
 
 class NodeDisks:
@@ -47,9 +47,14 @@ class NodeDisks:
                 remedy="omit the option disk, which only a power loss needs, or use another machine or node image",
             )
 
-    def pause(self, node: str, containers: Collection[str]) -> None:
-        """Pauses the containers with these ids, and until the end of `copy` all others that use the disk."""
-        self._step(node, "pause", *map(plain, containers))
+    def pause(self, node: str, containers: Collection[str], *, mark_first: bool) -> None:
+        """Pauses the containers with these ids, and until the end of `copy` all others that use the disk.
+
+        With ``mark_first``, the marker that is not synced is older than their last writes. So `copy` also notices if
+        the whole cache was written out just before the pause.
+        """
+        when = "before" if mark_first else "after"
+        self._step(node, "pause", when, *map(plain, containers))
 
     def copy(self, node: str) -> None:
         """Copies the disk, and checks that the copy has a synced marker and lacks one that was not synced. Raises

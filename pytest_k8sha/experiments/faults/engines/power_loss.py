@@ -95,11 +95,8 @@ class PowerLossEngine:
         """Pauses the containers on all nodes, and then copies the disks. Starts again if the kernel has written cached
         data to one meanwhile, since a store that never syncs would then pass by luck."""
         for attempt in range(1, ATTEMPTS + 1):
-            for node in containers:
-                self._cluster.faults.begin(_journal_name(node))
-                self._unfinished.add(node)
-
-            self._on_each_node(lambda node: self._disks.pause(node, containers[node]))
+            # A store that syncs the whole file system would save an early marker at every attempt.
+            self._pause(containers, mark_first=attempt == 1)
             try:
                 self._on_each_node(self._disks.copy)
             except DiskChanged:
@@ -109,6 +106,15 @@ class PowerLossEngine:
                 clock.pause(PAUSE_BETWEEN_ATTEMPTS)
             else:
                 return
+
+    def _pause(self, containers: Mapping[str, Sequence[str]], *, mark_first: bool) -> None:
+        for node in containers:
+            self._cluster.faults.begin(_journal_name(node))
+            self._unfinished.add(node)
+
+        self._on_each_node(
+            lambda node: self._disks.pause(node, containers[node], mark_first=mark_first)
+        )
 
     def observe(self, plan: Plan) -> Observation:
         """The markers were measured in `inject`, before the copies were removed."""

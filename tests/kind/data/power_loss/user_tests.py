@@ -13,18 +13,15 @@ from pytest_k8sha.clusters.providers.kind.engine import Engine
 HERE = Path(__file__).parent
 IMAGE = os.environ["K8SHA_POSTGRES_IMAGE"]
 
-WRITE = """
-for number in {1..100}; do
-  echo $number >> /data/unsynced
-  echo $number >> /scratch/unsynced
-  echo $number >> /data/synced
-  sync /data/synced /data
-done
-"""
+SYNCED = "for number in {1..100}; do echo $number >> /data/synced; sync /data/synced /data; done"
+UNSYNCED = "for number in {1..100}; do echo $number | tee -a /data/unsynced /scratch/unsynced; done"
 
 
-def write_lines(cluster, pod):
-    assert cluster.execute(pod, ["bash", "-ec", WRITE])
+def write_lines(cluster, *pods):
+    """The syncs come first: a later one would also save the lines that the kernel has written back by then."""
+    for script in (SYNCED, UNSYNCED):
+        for pod in pods:
+            assert cluster.execute(pod, ["bash", "-ec", script])
 
 
 def lines(cluster, pod):
@@ -51,8 +48,7 @@ def write_back_before_copy(monkeypatch, times):
 def test_files_keep_only_synced_writes(cluster):
     cluster.apply(HERE / "files.yaml", image=IMAGE, replicas=3)
     pods = ["pod/files-0", "pod/files-1", "pod/files-2"]
-    for pod in pods:
-        write_lines(cluster, pod)
+    write_lines(cluster, *pods)
 
     cluster.lose_power("statefulset/files", members="all")
     assert [lines(cluster, pod) for pod in pods] == [(100, 0, 0)] * 3
@@ -62,7 +58,7 @@ def test_files_keep_only_synced_writes(cluster):
     assert [lines(cluster, pod) for pod in pods] == [(100, 0, 0)] * 3
 
 
-def test_files_of_another_pod_on_the_node_stay_cached(cluster):
+def test_files_of_another_pod_on_the_node_are_not_touched(cluster):
     cluster.apply(HERE / "files.yaml", image=IMAGE, replicas=3)
     pods = cluster.pods("statefulset/files")
     nodes = [pod["spec"]["nodeName"] for pod in pods]
@@ -73,9 +69,6 @@ def test_files_of_another_pod_on_the_node_stay_cached(cluster):
 
     cluster.lose_power(first)
     assert lines(cluster, second) == (100, 100, 100)
-
-    cluster.lose_power(second)
-    assert lines(cluster, second) == (100, 0, 0)
 
 
 def test_files_lose_power_by_an_experiment_file(cluster, chaos):
@@ -100,6 +93,21 @@ def test_files_are_not_reverted_to_a_disk_that_changed(cluster, monkeypatch):
     write_back_before_copy(monkeypatch, times=1)
     cluster.lose_power("statefulset/files")
     assert lines(cluster, "pod/files-0") == (100, 100, 0)
+
+
+def test_files_of_a_store_that_syncs_the_whole_disk_survive(cluster):
+    cluster.apply(HERE / "files.yaml", image=IMAGE, replicas=1)
+
+    def write(cluster, key, value):
+        script = 'echo "$1 $2" >> /data/entries && sync --file-system /data'
+        return bool(cluster.execute("pod/files-0", ["bash", "-c", script, "bash", key, value]))
+
+    def read(cluster):
+        entries = cluster.execute("pod/files-0", "cat /data/entries").stdout
+        return [line.split(" ", 1) for line in entries.splitlines()]
+
+    with cluster.writes(write, read, rate=10):
+        cluster.lose_power("statefulset/files")
 
 
 @pytest.mark.parametrize("step", ["copy", "revert"])

@@ -62,7 +62,7 @@ class World:
             ),
         }[kind]
 
-    def pause(self, node, _):
+    def pause(self, node, _, **__):
         assert any(entry.endswith(f" {node}") for entry in self.journal)
         self.steps.append("pause")
 
