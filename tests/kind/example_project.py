@@ -37,11 +37,16 @@ def copy_shop(folder: Path, engine: Engine, images: Images) -> None:
         dockerfile.write_text(re.sub("FROM .*", f"FROM {BASE}", dockerfile.read_text()))
 
 
+def build_python_image(engine: Engine) -> None:
+    """Builds `PYTHON`, for a machine that cannot pull an image of Python."""
+    engine.run("build", "--network=host", "-t", PYTHON, "-", stdin=DEBIAN_PYTHON, timeout=600)
+
+
 def build_python_example(folder: Path, engine: Engine, images: Images) -> None:
     """Copies the example with this folder's name, and builds its image: on Debian's Python, if none can be pulled."""
     shutil.copytree(ROOT / "examples" / folder.name, folder)
     if images.rigged:
-        engine.run("build", "--network=host", "-t", PYTHON, "-", stdin=DEBIAN_PYTHON, timeout=600)
+        build_python_image(engine)
         dockerfile = folder / "Dockerfile"
         dockerfile.write_text(re.sub("FROM .*", f"FROM {PYTHON}", dockerfile.read_text()))
 
