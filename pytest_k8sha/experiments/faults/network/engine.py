@@ -56,6 +56,7 @@ class NetworkEngine:
         self._remote = remote
         self._pods_engine = PodsEngine(cluster)
         self._nodes_engine = NodesEngine(cluster)
+        self._nodes: Nodes | None = None
         self._keeper: RuleKeeper | None = None
 
     def resolve(self, order: ExperimentSpec) -> Candidates:
@@ -123,6 +124,7 @@ class NetworkEngine:
             everything = {"names": tuple(map(name_of, nodes))}  # with the control plane
             selection = selection.model_copy(update=everything)
 
+        self._nodes = selection
         candidates = self._nodes_engine.resolve(_on_nodes(order, selection))
         chosen = preflight.choose(candidates.targets, spec.choice, spec.seed)
         targets = [node for node in nodes if name_of(node) in {target.name for target in chosen}]
@@ -177,8 +179,9 @@ class NetworkEngine:
         return {name: risks[name] for name in ("system", "empty") if name in risks}
 
     def steady(self, order: ExperimentSpec) -> Observation:
-        engine = self._nodes_engine if order.spec.nodes else self._pods_engine
-        return engine.steady(order)
+        if order.spec.nodes:
+            return self._nodes_engine.steady(_on_nodes(order, self._nodes))
+        return self._pods_engine.steady(order)
 
     def inject(self, plan: Plan) -> None:
         """Measures the baseline, sets the rules, and starts to follow the pods."""
