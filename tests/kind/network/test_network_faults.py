@@ -20,7 +20,11 @@ def team(engine, images, proxy_image, tmp_path_factory):
 
 
 def test_faults_within_a_cluster(team):
-    assert len(team.passes(f"network_faults.py -s -k 'not killed and not clusters' {DEV}")) == 10
+    selection = "-k 'not killed and not clusters'"
+    assert (
+        len(team.passes(f"network_faults.py -s {selection} --k8sha-cluster zones=kind,nodes=3"))
+        == 10
+    )
 
 
 def test_faults_between_clusters(team):

@@ -104,7 +104,8 @@ async def round_trips(
 
 async def _round_trip(network: Network, address: Address, timeout: float) -> float | None:
     with network.socket(ipaddress.ip_address(address[0]).version) as client:
-        # A reset takes the place of the handshake's last packet, so the server's program sees no connection.
+        # A reset takes the place of the handshake's last packet, so the server's program sees no connection,
+        # unless this process is too busy to close it within the 200 ms for which the kernel waits.
         client.setsockopt(socket.IPPROTO_TCP, socket.TCP_DEFER_ACCEPT, 1)
         client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
 
