@@ -13,7 +13,6 @@ MANIFESTS = Path(__file__).parents[2] / "examples" / "shop" / "k8s"
 
 TESTS = """
 from pytest_k8sha.core.kubernetes.conditions import is_ready
-from pytest_k8sha.core.errors import UsageError
 
 @pytest.fixture(autouse=True)
 def shop(cluster):
@@ -25,9 +24,9 @@ def test_a_drained_node_is_uncordoned_after_an_error(cluster):
         1 / 0
     assert not cluster.get(f"node/{node}")["spec"].get("unschedulable")
 
-def test_a_second_fault_is_refused(cluster):
-    with cluster.pod_lost("deployment/shop"), pytest.raises(UsageError):
-        cluster.kill("deployment/shop")
+def test_a_second_fault_hits_another_pod(cluster):
+    with cluster.pod_lost("deployment/shop") as lost:
+        assert cluster.kill("deployment/shop") != lost
 
 @pytest.mark.parametrize("fault", ["node_lost", "zone_lost"])
 def test_nodes_are_down_only_during_the_block(cluster, fault):

@@ -211,10 +211,10 @@ class Experiment:
         self._undone_early = False
         self._plan: Plan | None = None
         self._enclosing: Experiment | None = None
-        """The experiment whose fault may keep the pods of this one from being ready."""
+        """The experiment in whose block this one runs."""
         self._was_steady = False
         self._nested: list[Experiment] = []
-        """The experiments that have ended inside this one. Their steady state is due with this one's."""
+        """The experiments that ended inside this one without their steady state. It is due after the outermost."""
         self.report = Report(spec.name, spec.title)
 
     @property
@@ -267,8 +267,7 @@ class Experiment:
         self.report = Report(self.spec.name, self.spec.title)
         self._undone_early = False
         self._nested = []
-        has_pods_as_targets = self.spec.spec.block not in {"members", "nodes", "cluster"}
-        enclosing = running_on(self.cluster) if has_pods_as_targets else []
+        enclosing = running_on(self.cluster)
         self._enclosing = enclosing[-1] if enclosing else None
         require_ceiling(self.cluster)  # before the lock, because creating it changes the cluster
 
@@ -336,7 +335,7 @@ class Experiment:
         with self._phase("steady before") as phase:
             steady = self._wait_for(self._can_inject, SETTLE, "the steady state before the fault")
             phase.said = steady.seen
-            if self._enclosing:
+            if self._may_be_unsteady:
                 self._was_steady = self.engine.steady(self.spec).holds is True
 
     def _inject(self, plan: Plan) -> None:
@@ -433,9 +432,14 @@ class Experiment:
             return observations[0]
         return Observation.all_of(observations)
 
+    @property
+    def _may_be_unsteady(self) -> bool:
+        """Whether the targets are pods, which an enclosing fault may keep from being ready."""
+        return bool(self._enclosing) and self.spec.spec.block not in {"members", "nodes", "cluster"}
+
     def _are_targets_steady(self) -> Observation:
-        if self._enclosing:
-            return Observation(holds=True, seen=f"{self._enclosing.spec.name} is in effect")
+        if self._may_be_unsteady:
+            return Observation(holds=True, seen="an enclosing fault is in effect")
 
         experiments = [self, *self._nested]
         return Observation.all_of([each.engine.steady(each.spec) for each in experiments])
@@ -521,18 +525,22 @@ class Experiment:
         timeout = self.spec.spec.recover_within
         if self._enclosing:
             # The enclosing fault may keep the pods from returning, so only its end can tell that they do not.
-            self._enclosing._nested += [self, *self._nested]  # noqa: SLF001 - the same class
-            if self._was_steady:
-                goal = f"the steady state after {self.spec.title}"
-                wait_at_most(
-                    lambda: self.engine.steady(self.spec).holds is True,
-                    goal=goal,
-                    timeout=min(timeout, SETTLE),
-                )
+            if self._may_be_unsteady and not self._returns_within(min(timeout, SETTLE)):
+                self._nested.append(self)
+            self._enclosing._nested += self._nested  # noqa: SLF001 - the same class
+            self._nested = []
 
         return self._wait_for(
             lambda: self._is_steady(undone), timeout, "the steady state after the fault"
         ).seen
+
+    def _returns_within(self, timeout: float) -> bool:
+        """Waits for the steady state of the targets, if they had it before the fault."""
+        return self._was_steady and wait_at_most(
+            lambda: self.engine.steady(self.spec).holds is True,
+            goal=f"the steady state after {self.spec.title}",
+            timeout=timeout,
+        )
 
     @contextmanager
     def _phase(self, name: str) -> Iterator[Phase]:

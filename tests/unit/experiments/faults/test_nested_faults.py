@@ -11,6 +11,7 @@ from pytest_k8sha.core.model import Impact
 from pytest_k8sha.experiments.faults.engine import Candidates, Observation, Target
 from pytest_k8sha.experiments.faults.experiment import Experiment, NotRecovered, running_on
 from pytest_k8sha.experiments.faults.faults import pod_fault_spec
+from pytest_k8sha.experiments.faults.spec import experiment_spec
 
 pytestmark = pytest.mark.usefixtures("fake_clock")
 
@@ -83,6 +84,27 @@ def test_a_pod_of_another_workload_that_never_returns_is_reported_by_the_outermo
 
     with pytest.raises(NotRecovered, match="web-0"), stop("db-0", down), stop("db-1", down), inner:
         pass
+
+
+def test_a_node_fault_between_two_pod_faults_does_not_wait_for_the_outer_ones_workload():
+    down = set()
+    spec = experiment_spec("lose-node", "stop", nodes={"names": ["worker"]})
+    engine = StoppingEngine("worker", down, ["worker"])
+    node = Experiment(cluster_named("east"), spec, engine, within=object()).running()
+
+    with stop("db-0", down), node, stop("db-1", down):
+        pass
+
+    assert down == set()
+
+
+def test_a_workload_may_be_removed_after_it_has_recovered_from_an_inner_fault():
+    web = set()
+
+    with stop("db-0", set()):
+        with stop("web-0", web, peers=["web-0"]):
+            pass
+        web.add("web-0")
 
 
 def test_a_fault_on_another_cluster_does_not_excuse_an_unhealthy_workload():
