@@ -128,8 +128,9 @@ class LostVolumes:
                     remedy="select all pods that use it",
                 )
 
-        # The name of a claim from a volumeClaimTemplate ends with that of its pod.
-        is_from_template = controller(pod)["kind"] == "StatefulSet" and name.endswith(name_of(pod))
+        # A claim from a volumeClaimTemplate is named after its volume and its pod.
+        generated = {f"{volume['name']}-{name_of(pod)}" for volume in pod["spec"]["volumes"]}
+        is_from_template = controller(pod)["kind"] == "StatefulSet" and name in generated
         if not (is_from_template or controller(claim) or self._is_ours_to_create(claim)):
             raise UsageError(
                 f"no controller would create the claim {namespace}/{name} again",

@@ -107,6 +107,11 @@ class Container:
             processes = self._signalled_processes()
             is_frozen = bool(processes) and all(process.is_stopped for process in processes)
             has_ended = not processes
+        elif self._was_frozen and self._provider():
+            # The main process decides by now. It adopts what an exec probe leaves running after its timeout.
+            processes = self._processes()
+            is_frozen = bool(processes) and processes[0].is_stopped
+            has_ended = not processes
         else:
             is_frozen = self.cluster.faults.is_frozen(self.node, self.id)
             has_ended = not is_frozen and not self._is_running(current)

@@ -153,17 +153,21 @@ class PodsEngine:
         if action not in {*_ON_CONTAINERS, "delete", "kill", "evict"}:
             raise UsageError("this engine has no such action", value=action)
 
-        if self._lost_volumes:
-            self._lost_volumes.delete_claims()
-
         if action in _ON_CONTAINERS:
             self._hit = {target: self._container(target, plan.order) for target in plan.targets}
             inject = partial(self._inject_into_container, plan.order)
             parallel_map(inject, list(self._hit.values()), workers=MAX_PARALLEL)
-            return
+            if not self._lost_volumes:
+                return
+
+        # Not before a kill, which may fail: a deleted claim would take its data with it at the pod's next restart.
+        if self._lost_volumes:
+            self._lost_volumes.delete_claims()
 
         for target in plan.targets:
-            if action == "evict":
+            if action in _ON_CONTAINERS:
+                volumes.discard(self._cluster, self._pods[target.uid])
+            elif action == "evict":
                 evict(self._cluster.client, target.name, target.namespace, uid=target.uid)
             else:
                 grace = 0 if action == "kill" else None
@@ -179,9 +183,6 @@ class PodsEngine:
             container.signal(order.spec.signal, process)
         else:
             container.kill()
-
-        if self._lost_volumes:
-            volumes.discard(self._cluster, container.pod)
 
     def observe(self, plan: Plan) -> Observation:
         current = self._current(plan)

@@ -36,19 +36,20 @@ class StoppedPodsEngine(PodsEngine):
 
     def risks(self, order: ExperimentSpec, chosen: tuple[Target, ...]) -> Mapping[str, list[str]]:
         for target in chosen:
+            pod = self._pods[target.uid]
             if self._is_replaced(order, target):
-                volumes.require_replaceable(self._pods[target.uid])
+                volumes.require_replaceable(pod)
+
+            is_own = self._cluster.state.made or self._cluster.guard.owns(target.namespace)
+            if not is_own:
+                for name in _container_names(order, pod):
+                    stopped_containers.require_same_image(pod, name)
         return super().risks(order, chosen)
 
     def inject(self, plan: Plan) -> None:
-        name = selection_of(plan.order).container
         for target in plan.targets:
             pod = self._pods[target.uid]
-            names = [name] if name else [each["name"] for each in pod["spec"]["containers"]]
-            if not self._cluster.guard.owns(target.namespace):
-                for each in names:
-                    stopped_containers.require_same_image(pod, each)
-
+            names = _container_names(plan.order, pod)
             self._stopped[target.uid] = [Container(self._cluster, pod, each) for each in names]
             self._entries[target.uid] = [
                 stopped_containers.journal(self._cluster, pod, each) for each in names
@@ -132,6 +133,11 @@ class StoppedPodsEngine(PodsEngine):
         is_lost = not selection_of(order).container
         has_ephemeral_volume = volumes.has_ephemeral_volume(self._pods[target.uid])
         return order.spec.lose_data or (is_lost and has_ephemeral_volume)
+
+
+def _container_names(order: ExperimentSpec, pod: Object) -> list[str]:
+    name = selection_of(order).container
+    return [name] if name else [container["name"] for container in pod["spec"]["containers"]]
 
 
 def _kill(containers: list[Container]) -> None:

@@ -56,6 +56,7 @@ def test_any_other_volume_is_a_risk(cluster, namespace):
         pytest.param(pod(claim=""), [], id="it has no volume"),
         pytest.param(pod(), [pod("backup")], id="another pod uses the claim"),
         pytest.param(pod(namespace="production", claim="data"), [], id="nothing creates the claim"),
+        pytest.param(pod(namespace="production", claim="dumps-of-db-0"), [], id="a similar name"),
     ],
 )
 def test_a_pod_that_cannot_return_with_an_empty_volume_is_refused(target, others):
