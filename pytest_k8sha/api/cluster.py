@@ -312,6 +312,9 @@ class Cluster(ConnectedCluster):
         """
         name = signal.upper().removeprefix("SIG")
         action = "signal" if process or name != "KILL" else "container-kill"
+        if action == "signal":
+            self.require_real_pods("kill")
+
         options = {"container": container, "process": process, "signal": name, "accept": accept}
         with self._pod_fault(
             "kill", action, reference, namespace, members, lose_data=lose_data, **options

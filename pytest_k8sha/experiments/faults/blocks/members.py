@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from pytest_k8sha.clusters.verbs.pods import own_pods
+from pytest_k8sha.clusters.verbs.pods import has_pod_template, own_pods
 from pytest_k8sha.core.errors import Inconclusive, UsageError, WaitTimeout
 from pytest_k8sha.core.kubernetes.objects import group_of, name_of
 from pytest_k8sha.core.kubernetes.pod_status import is_serving, restart_count
@@ -73,7 +73,7 @@ class WorkloadMembers:
     def pods(self) -> list[Object]:
         """Returns all members, the last of a StatefulSet first."""
         current = self.cluster.get(self.workload)
-        if group_of(current) in {"", "apps", "batch"}:
+        if group_of(current) in {"", "apps", "batch"} or has_pod_template(current):
             pods = own_pods(self.cluster.client, current)[::-1]
         else:
             pods = pods_behind(self.cluster, current)
@@ -166,6 +166,9 @@ class WorkloadMembers:
             if name not in by_name:
                 raise UsageError(f"{self} has no such pod", value=name, allowed=sorted(by_name))
             selected[name] = by_name[name]
+
+        if not selected:
+            raise Inconclusive(f"the function `members` returned no pod of {self}")
         return list(selected.values())
 
     def _is_down(self, pod: Object) -> bool:
