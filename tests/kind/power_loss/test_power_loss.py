@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+from contextlib import contextmanager
+
 import pytest
 
+from pytest_k8sha.clusters.providers.kind.disks import VOLUMES, NodeDisks
+from pytest_k8sha.core.errors import EnvironmentFailure
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.wait import eventually
 from tests.kind import kind_clusters
@@ -47,20 +51,27 @@ class Host:
         assert self.run("cat /mnt/file") == "untouched\n"
 
 
-@pytest.fixture(scope="module")
-def host(engine, images):
+@contextmanager
+def idle_node(engine, images):
+    """Yields the name of a container of the node image in which nothing runs."""
     if not images.node:
         pytest.skip("not run, since the name of a node image is unknown")
 
-    name = nonce("foreign-disk")
+    name = nonce("idle-node")
     options = ["--privileged", "--network=none", "--volume=/var", "--entrypoint=sleep"]
     engine.run("run", "-d", f"--name={name}", *options, images.node, "3600")
     try:
+        yield name
+    finally:
+        engine.run("rm", "-f", "-v", name)
+
+
+@pytest.fixture(scope="module")
+def host(engine, images):
+    with idle_node(engine, images) as name:
         machine = Host(engine, name)
         machine.run(FOREIGN_DISK)
         yield machine
-    finally:
-        engine.run("rm", "-f", "-v", name)
 
 
 @pytest.fixture(scope="module")
@@ -90,6 +101,24 @@ def verdicts(team, selection):
     return [result["verdict"] for result in results]
 
 
+@pytest.mark.parametrize(
+    ("change", "cause"),
+    [
+        ("rm /dev/loop-control", "/dev/loop-control"),
+        ("rm /sbin/mkfs.ext4", "mkfs.ext4"),
+        (f"mkdir -p {VOLUMES}/data", str(VOLUMES)),
+    ],
+)
+def test_a_node_that_cannot_have_a_disk_says_why(host, engine, images, change, cause):
+    with idle_node(engine, images) as node:
+        engine.execute(node, "sh", "-ec", change)
+
+        with pytest.raises(EnvironmentFailure, match=cause):
+            NodeDisks(engine).create(node, 2**28)
+
+        assert host.loop_files(node) == []
+
+
 def test_files_keep_what_was_synced_and_lose_the_rest(team, host):
     assert verdicts(team, "test_files") == ["passed"] * 5
     host.await_loop_devices("k8sha-power-", 2)
@@ -117,7 +146,7 @@ def test_recover_removes_the_copy_and_leaves_no_container_paused(team, host, eng
 
 def test_a_node_that_was_stopped_returns_with_its_disk(host, engine, nodes):
     (worker,) = (node for node in nodes if node.endswith("worker"))
-    file = "/var/local-path-provisioner/file"
+    file = f"{VOLUMES}/file"
     engine.execute(worker, "touch", file)
 
     engine.run("kill", worker)
