@@ -3,6 +3,8 @@
 # No step detaches a loop device. `mount -o loop` sets the kernel's autoclear flag, so a device is detached when its
 # file system is unmounted, at the latest with the node's container.
 set -euo pipefail
+# The standard error of a failed step becomes its message.
+export CONTAINERD_SUPPRESS_DEPRECATION_WARNINGS=true
 
 volumes=/var/local-path-provisioner
 home=/var/lib/k8sha-disk
