@@ -58,7 +58,7 @@ def test_the_scenarios_pass(team):
 
     results = team.passes(f"--pyargs pytest_k8sha.suites {selection} {CLUSTERS}", GOOD)
 
-    assert len(results) == 8
+    assert len(results) == 10
 
 
 def test_the_scenario_with_chaos_mesh_passes(team, chaos_mesh):
