@@ -23,6 +23,8 @@ from tests.matrix import Matrix
 
 MATRIX = pytest.StashKey[Matrix]()
 
+collect_ignore = ["data"]  # tests of users, which other tests run in a project of their own
+
 
 @pytest.fixture(scope="session", autouse=True)
 def pods_stay_inside() -> Iterator[None]:
