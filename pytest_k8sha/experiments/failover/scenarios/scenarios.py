@@ -126,15 +126,19 @@ def _await_takeover(stage: DrillEnvironment, traffic: Traffic, fault: Fault) -> 
     if traffic.until(taken_over, timeout, "another member serves users"):
         return True
 
-    # After intermittent failures, a recovery just within the RTO takes longer to be confirmed.
+    _confirm_recovery(traffic, fault, rto)
+    return taken_over()
+
+
+def _confirm_recovery(traffic: Traffic, fault: Fault, limit: float) -> None:
+    """Waits until a recovery within ``limit`` seconds is steady, which takes longer after intermittent failures.
+    Otherwise the errors of the next step would count toward it."""
+
     def is_decided() -> bool:
         recoveries = [source.outage().recovery_of(fault) for source in traffic.sources]
-        return traffic.served(fault) or worst(recoveries).lo > rto
+        return traffic.served(fault) or worst(recoveries).lo > limit
 
-    traffic.until(
-        is_decided, max(LONGEST_STEADY, traffic.probe.stable), "the recovery is confirmed"
-    )
-    return taken_over()
+    traffic.until(is_decided, max(LONGEST_STEADY, traffic.probe.stable), "the recovery is steady")
 
 
 def planned_switch(stage: DrillEnvironment, action: str) -> Trial:
@@ -153,6 +157,7 @@ def planned_switch(stage: DrillEnvironment, action: str) -> Trial:
         _await_responses(
             traffic, span(mark.fault).hi + pause, pause + stage.plan.service.timeout + _MARGIN
         )
+        _confirm_recovery(traffic, mark.fault, pause)
         failback = _fail_back(stage, traffic)
 
     trial = _collect_trial(stage, traffic, f"{action} is ordered", returned=failback, **answer)
@@ -173,6 +178,7 @@ def refuse(stage: DrillEnvironment) -> Trial:
                 live.hold(stage.plan.objectives.pause)
 
             traffic.until(lambda: traffic.served(mark.fault), timeout, "users are served")
+            _confirm_recovery(traffic, mark.fault, stage.plan.objectives.pause)
             # Later errors are caused by the restore, not by the switchover.
             restored = traffic.mark(Fault(f"{stage.standby} is given back", clock.now()))
 

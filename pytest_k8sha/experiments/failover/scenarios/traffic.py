@@ -83,8 +83,7 @@ class Traffic(TrafficDriver, ABC):
             self._poll()
             return bool(condition())
 
-        interval = min(0.2, 1 / self.rate)
-        return wait_at_most(holds, goal=goal, timeout=timeout, interval=interval, growth=1.0)
+        return wait_at_most(holds, goal=goal, timeout=timeout, growth=1.0)
 
     def _poll(self) -> None:
         """Called before each evaluation of a condition."""

@@ -527,6 +527,32 @@ def test_users_that_did_not_move_are_found(
     }
 
 
+def test_the_errors_of_the_failback_do_not_count_toward_a_switch(
+    square: Square, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The switch causes two short outages within its pause, after which a recovery takes long to be steady."""
+    monkeypatch.setattr("pytest_k8sha.experiments.failover.scenarios.traffic.RATE", 10.0)
+    town: Any = square.mechanism
+    goals = square.plan.objectives.model_copy(update={"pause": 3.0})
+    square.plan = square.plan.model_copy(update={"objectives": goals})
+
+    def interrupt(seconds: float) -> None:
+        town.sick = 0.0
+        threading.Timer(seconds, setattr, [town, "sick", inf]).start()
+
+    def switch(to: str) -> None:
+        town.serving = to
+        interrupt(0.3)
+        if to == "west":
+            threading.Timer(2.0, interrupt, [0.3]).start()
+
+    monkeypatch.setattr(town, "switch", switch)
+    trial = scenarios.planned_switch(square, "switch")
+
+    order, failback = trial.faults
+    assert trial.recovery().hi < failback.start - order.start
+
+
 @pytest.mark.parametrize("refuses", [True, False])
 def test_the_return_of_a_standby_is_not_the_order(
     square: Square, monkeypatch: pytest.MonkeyPatch, refuses: bool
