@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -108,6 +108,30 @@ class WorkloadMembers:
         if not pods:
             raise Inconclusive(f"no running pod of {self} is among the members", value=members)
         return pods
+
+    def successor_test(self, members: Members | None, names: Collection[str]) -> Callable[[], bool]:
+        """Returns a function that tells whether another pod than ``names`` has the role by which ``members`` has
+        selected them. A number or a list of names is no role."""
+        databases = self.databases() if members == "leader" else ()
+        namespace = self.workload["metadata"]["namespace"]
+
+        def holders() -> list[str]:
+            if callable(members):
+                return list(map(name_of, self._named(self._ask(members))))
+            if isinstance(members, str) and members not in _KEYWORDS:
+                labelled = self.cluster.resource("v1", "Pod").list(namespace, labels=members)
+                return list({*map(name_of, labelled)} & {*map(name_of, self.pods())})
+            # A leader that is cut off may still claim its role, beside its successor.
+            hit = [each for each in databases if not set(each.members()).isdisjoint(names)]
+            return [name for database in hit for name in database.primaries()]
+
+        def has_successor() -> bool:
+            try:
+                return not set(holders()) <= set(names)
+            except Inconclusive:  # nobody has the role during an election
+                return False
+
+        return has_successor
 
     def _some(self, choice: Choice) -> list[Object]:
         """Prefers pods that are ready and have no other fault, and then takes turns."""

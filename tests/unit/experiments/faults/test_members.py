@@ -8,7 +8,7 @@ import pytest
 from pydantic import ValidationError
 
 from pytest_k8sha.core.errors import Inconclusive, UsageError
-from pytest_k8sha.experiments.faults.blocks.members import validate
+from pytest_k8sha.experiments.faults.blocks.members import WorkloadMembers, validate
 from pytest_k8sha.experiments.faults.blocks.pods import spec_of
 from pytest_k8sha.experiments.faults.leaders import with_role
 from pytest_k8sha.experiments.faults.selection import Choice
@@ -45,6 +45,17 @@ def test_each_shard_has_a_leader():
 
     assert names(with_role("leader", PODS, shards)) == ["db-1", "db-2"]
     assert names(with_role("followers", PODS, shards)) == ["db-0", "db-3"]
+
+
+@pytest.mark.parametrize(
+    ("primaries", "expected"),
+    [(["db-0"], False), ([], False), (["db-0", "db-1"], True), (["db-1"], True)],
+)
+def test_a_leader_has_a_successor_even_while_it_claims_its_role(primaries, expected):
+    databases = [database(["db-0", "db-1"], primaries), database(["db-2"], ["db-2"])]
+    workload = WorkloadMembers(None, PODS[0], lambda: databases)
+
+    assert workload.successor_test("leader", ["db-0"])() is expected
 
 
 @pytest.mark.parametrize("primaries", [[], ["db-0", "db-1"]])
