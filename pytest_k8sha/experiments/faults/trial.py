@@ -14,6 +14,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from pytest_k8sha.core import clock
@@ -122,6 +123,46 @@ def probing(
         yield probe
 
 
+@dataclass
+class Stopwatch:
+    """Measures the time from an event until a condition is true, or is still false ``limit`` seconds after it.
+    ``since`` bounds the event on the monotonic clock, as `Report.injected` does.
+
+    The condition returns None if it could not be read, which widens the bounds.
+    """
+
+    condition: Callable[[], bool | None]
+    since: tuple[float, float]
+    limit: float
+    transition: ObservedTransition = field(default_factory=ObservedTransition)
+
+    @property
+    def is_decided(self) -> bool:
+        return self.transition.hi is not None or self.transition.lo > self.limit
+
+    def poll(self) -> None:
+        earliest, latest = self.since
+        asked = max(0.0, clock.now() - latest)
+        is_true = self.condition()
+        if is_true is not None:
+            self.transition.look(so=is_true, asked=asked, answered=clock.now() - earliest)
+
+
+def run_stopwatches(stopwatches: Sequence[Stopwatch], *, goal: str, interval: float = 0.2) -> None:
+    """Polls until all are decided. They take turns in this thread: Ctrl-C does not reach other threads, whose waits
+    would keep the fault in place."""
+
+    def are_decided() -> bool:
+        for stopwatch in stopwatches:
+            if not stopwatch.is_decided:
+                stopwatch.poll()
+        return all(stopwatch.is_decided for stopwatch in stopwatches)
+
+    end = max((stopwatch.since[1] + stopwatch.limit for stopwatch in stopwatches), default=0.0)
+    timeout = max(0.0, end - clock.now()) + _LAST_POLL_TIMEOUT
+    wait_at_most(are_decided, goal=goal, timeout=timeout, interval=interval, growth=1.0)
+
+
 def time_until(
     condition: Callable[[], bool | None],
     since: tuple[float, float],
@@ -130,22 +171,7 @@ def time_until(
     limit: float,
     interval: float = 0.2,
 ) -> ObservedTransition:
-    """Polls until the condition is true, or is still false ``limit`` seconds after an event, and returns the time from
-    that event. ``since`` bounds the event on the monotonic clock, as `Report.injected` does.
-
-    The condition returns None if it could not be read, which widens the bounds.
-    """
-    earliest, latest = since
-    transition = ObservedTransition()
-
-    def is_decided() -> bool:
-        asked = max(0.0, clock.now() - latest)
-        is_true = condition()
-        if is_true is not None:
-            transition.look(so=is_true, asked=asked, answered=clock.now() - earliest)
-        return transition.hi is not None or transition.lo > limit
-
-    remaining = max(0.0, latest + limit - clock.now())
-    timeout = remaining + _LAST_POLL_TIMEOUT
-    wait_at_most(is_decided, goal=goal, timeout=timeout, interval=interval, growth=1.0)
-    return transition
+    """Runs one `Stopwatch`, and returns its time."""
+    stopwatch = Stopwatch(condition, since, limit)
+    run_stopwatches([stopwatch], goal=goal, interval=interval)
+    return stopwatch.transition

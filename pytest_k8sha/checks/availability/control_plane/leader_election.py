@@ -18,11 +18,11 @@ from pytest_k8sha.core.kubernetes.leases import age
 from pytest_k8sha.core.kubernetes.objects import labels_of
 from pytest_k8sha.core.kubernetes.owners import is_mirror_pod
 from pytest_k8sha.core.model import ObjectRef, nonce
-from pytest_k8sha.core.wait import eventually, parallel_map, wait_at_most
+from pytest_k8sha.core.wait import eventually, wait_at_most
 from pytest_k8sha.experiments.faults.engines.control_plane import DONE, MembersEngine
 from pytest_k8sha.experiments.faults.experiment import Experiment
 from pytest_k8sha.experiments.faults.spec import experiment_spec
-from pytest_k8sha.experiments.faults.trial import time_until
+from pytest_k8sha.experiments.faults.trial import Stopwatch, run_stopwatches
 from pytest_k8sha.experiments.probes.cluster_health import (
     canary,
     control_plane,
@@ -376,7 +376,8 @@ def kill_leaders(
             stack.enter_context(experiment.running())
             leader.ended = experiment.report.injected
 
-        parallel_map(partial(_await_successor, cluster), leaders, workers=len(leaders))
+        stopwatches = [_takeover_stopwatch(cluster, leader) for leader in leaders]
+        run_stopwatches(stopwatches, goal="other instances take over")
         for leader in leaders:
             _judge_takeover(judge, leader)
 
@@ -387,8 +388,8 @@ def kill_leaders(
             _judge_scheduling(cluster, judge, namespace, f"first pod after leaders were {faults}")
 
 
-def _await_successor(cluster: Cluster, leader: LeaderChange) -> None:
-    """Polls the Lease until it has a new holder."""
+def _takeover_stopwatch(cluster: Cluster, leader: LeaderChange) -> Stopwatch:
+    """Returns a stopwatch that records in ``leader`` when its Lease gets a new holder."""
 
     def is_replaced() -> bool | None:
         try:
@@ -400,9 +401,7 @@ def _await_successor(cluster: Cluster, leader: LeaderChange) -> None:
             leader.after = holder
         return bool(leader.after)
 
-    goal = f"another {leader.name} takes over"
-    limit = leader.allowed + _WAIT_MARGIN
-    leader.takeover = time_until(is_replaced, leader.ended, goal=goal, limit=limit)
+    return Stopwatch(is_replaced, leader.ended, leader.allowed + _WAIT_MARGIN, leader.takeover)
 
 
 def _judge_takeover(judge: Judge, leader: LeaderChange) -> None:

@@ -20,8 +20,8 @@ from pytest_k8sha.core.kubernetes.autoscalers import scale_target
 from pytest_k8sha.core.kubernetes.conditions import condition
 from pytest_k8sha.core.kubernetes.objects import Object, value_at
 from pytest_k8sha.core.safety.free_text import redact_text
-from pytest_k8sha.core.wait import parallel_map, wait_at_most
-from pytest_k8sha.experiments.faults.trial import time_until
+from pytest_k8sha.core.wait import wait_at_most
+from pytest_k8sha.experiments.faults.trial import Stopwatch, run_stopwatches
 from pytest_k8sha.experiments.probes.cluster_health.transition import ObservedTransition
 from pytest_k8sha.experiments.probes.measured_duration import MeasuredDuration
 from pytest_k8sha.models.routes import service_frontends
@@ -94,19 +94,14 @@ class Scaled:
 
         self.load = max([self.load, *_utilization_ratios(self.scaler)])
 
-    def time_until_scaled(
-        self, cluster: Cluster, since: float, limit: float, *, up: bool
-    ) -> ObservedTransition:
-        """Returns the time until more replicas are ready than before the load, or else until no more are."""
+    def stopwatch(self, cluster: Cluster, since: float, limit: float, *, up: bool) -> Stopwatch:
+        """Returns the stopwatch that fills ``risen``, or else ``fallen``."""
 
         def has_scaled() -> bool:
             self.look(cluster)
             return (self.replicas > self.before) == up
 
-        goal = f"{self.workload} has scaled {'up' if up else 'down'}"
-        return time_until(
-            has_scaled, (since, since), goal=goal, limit=limit, interval=_POLL_INTERVAL
-        )
+        return Stopwatch(has_scaled, (since, since), limit, self.risen if up else self.fallen)
 
 
 def _cpu_targets(scaler: Object) -> dict[str, float]:
@@ -163,24 +158,21 @@ def check_autoscaling(
 
     started_at = clock.now()
     frontends = [replace(autoscaler.front, rate=autoscaler.front.load) for autoscaler in tested]
-
-    def await_rise(autoscaler: Scaled) -> None:
-        limit = threshold.within
-        autoscaler.risen = autoscaler.time_until_scaled(cluster, started_at, limit, up=True)
+    rises = [each.stopwatch(cluster, started_at, threshold.within, up=True) for each in tested]
 
     # These requests are only load, so they have no availability objective.
     with service_trial(cluster, frontends, replace(threshold, objective_text="")) as run:
-        parallel_map(await_rise, tested, workers=len(tested))
+        run_stopwatches(rises, goal="the autoscalers have scaled up", interval=_POLL_INTERVAL)
 
     ended = clock.now()
-
-    def await_fall(autoscaler: Scaled) -> None:
-        limit = autoscaler.window + threshold.within
-        if autoscaler.risen.hi is not None:
-            autoscaler.fallen = autoscaler.time_until_scaled(cluster, ended, limit, up=False)
-
     loaded = list(_with_full_load(judge, tested, run))
-    parallel_map(await_fall, loaded, workers=len(tested))
+    falls = [
+        autoscaler.stopwatch(cluster, ended, autoscaler.window + threshold.within, up=False)
+        for autoscaler in loaded
+        if autoscaler.risen.hi is not None
+    ]
+    run_stopwatches(falls, goal="the autoscalers have scaled down", interval=_POLL_INTERVAL)
+
     for autoscaler in loaded:
         _judge(judge, autoscaler, threshold)
 

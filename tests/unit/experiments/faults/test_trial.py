@@ -8,7 +8,7 @@ import pytest
 from pytest_k8sha.core import clock
 from pytest_k8sha.core.errors import ApiError, Inconclusive
 from pytest_k8sha.core.verdicts.judge import Judge
-from pytest_k8sha.experiments.faults.trial import time_until, trial
+from pytest_k8sha.experiments.faults.trial import Stopwatch, run_stopwatches, time_until, trial
 from pytest_k8sha.experiments.probes.objective import Objective
 from pytest_k8sha.experiments.probes.sample import RequestOutcome, Sample
 from pytest_k8sha.experiments.probes.source import Source
@@ -136,3 +136,27 @@ def test_polls_without_an_answer_do_not_show_that_the_limit_was_exceeded():
     transition = time_until(lambda: None, (now, now), goal="up", limit=5)
 
     assert (transition.lo, transition.hi) == (0.0, None)
+
+
+def test_each_stopwatch_has_its_own_limit():
+    now = clock.now()
+    early, late = (Stopwatch(lambda: clock.now() > now + 8, (now, now), limit) for limit in (5, 20))
+
+    run_stopwatches([early, late], goal="up")
+
+    assert early.transition.hi is None
+    assert early.transition.lo > 5
+    assert late.transition.hi == pytest.approx(8, abs=0.3)
+
+
+def test_an_interrupt_ends_all_stopwatches_at_once():
+    def interrupt():
+        raise KeyboardInterrupt
+
+    now = clock.now()
+    stopwatches = [Stopwatch(poll, (now, now), 300) for poll in (lambda: False, interrupt)]
+
+    with pytest.raises(KeyboardInterrupt):
+        run_stopwatches(stopwatches, goal="up")
+
+    assert clock.now() < now + 1
