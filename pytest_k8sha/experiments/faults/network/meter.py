@@ -118,14 +118,23 @@ class NetworkMeter(TargetsMeter):
     def before(self) -> None:
         sides = self._original = self._sides()
         self._unmeasured = sides.targets
-        # A NetworkPolicy may allow connections only towards a target, and another fault may drop a first attempt.
+        errors: list[Inconclusive] = []
+        # A NetworkPolicy may allow connections only towards a target, its image may have no tool to open one, and
+        # another fault may drop a first attempt.
         for is_inward in (False, True, False):
             paths = list(_paths(self._unmeasured, sides.peers, inward=is_inward))
-            measured = self._measure(paths, _FEW)
-            self._baseline |= {path: times for path, times in measured.items() if times}
+            for answers in parallel_map(self._try_paths, _by_source(paths), workers=8):
+                if isinstance(answers, Inconclusive):
+                    errors.append(answers)
+                else:
+                    self._baseline |= {path: times for path, times in answers.items() if times}
+
             covered = {host for path in self._baseline for host in (path.source, path.destination)}
             self._unmeasured = [target for target in sides.targets if target not in covered]
 
+        # An enclosing fault explains a missing answer, but not a probe that cannot run.
+        if self._unmeasured and errors:
+            raise errors[0]
         if not self._baseline or (self._unmeasured and not self._partly):
             raise Inconclusive(
                 f"{_names(self._unmeasured)} cannot reach the other side even without the fault, so its effect "
@@ -135,6 +144,12 @@ class NetworkMeter(TargetsMeter):
 
         if self._effect.count != _FEW:
             self._baseline = self._measure(list(_covering(self._baseline)), self._effect.count)
+
+    def _try_paths(self, paths: list[_Path]) -> dict[_Path, list[float]] | Inconclusive:
+        try:
+            return self._measure(paths, _FEW)
+        except Inconclusive as error:
+            return error
 
     def looks(self) -> Iterator[tuple[str, Observation]]:
         sides = self._sides()
@@ -185,8 +200,7 @@ class NetworkMeter(TargetsMeter):
             answers = self._probe.round_trips(group[0].source, addresses, count, timeout)
             return dict(zip(group, map(_first_attempts, answers), strict=True))
 
-        by_source = grouped((path.source, path) for path in paths)
-        results = parallel_map(measure, by_source.values(), workers=8)
+        results = parallel_map(measure, _by_source(paths), workers=8)
         return {path: times for result in results for path, times in result.items()}
 
 
@@ -197,6 +211,10 @@ def _paths(targets: Sequence[Host], peers: Sequence[Host], *, inward: bool) -> I
             if source != destination and source.node and source.measured:
                 numbers = range(len(destination.measured))
                 yield from (_Path(source, destination, number) for number in numbers)
+
+
+def _by_source(paths: Sequence[_Path]) -> list[list[_Path]]:
+    return list(grouped((path.source, path) for path in paths).values())
 
 
 def _covering(paths: Mapping[_Path, object]) -> Iterator[_Path]:

@@ -18,8 +18,12 @@ class Network:
         self.seconds = 0.001
         self.loss = 0.0
         self.is_retransmitted = False
+        self.without_tools = set()
 
     def round_trips(self, source, addresses, count, _timeout):
+        if source in self.without_tools:
+            raise Inconclusive("no tool")
+
         lost = round(count * self.loss)
         times = [self.seconds] * (count - lost)
         if self.is_retransmitted:
@@ -67,6 +71,20 @@ def test_a_target_that_may_only_be_called_is_measured_from_its_peer():
 
     network.closed.add("ca")
     assert meter.look().holds is True
+
+
+def test_a_target_without_tools_is_measured_from_its_peer():
+    network = Network()
+    network.without_tools = {A}
+    meter = meter_of(network, Effect(loss=1))
+    assert meter.look().holds is False
+
+    network.closed.add("ca")
+    assert meter.look().holds is True
+
+    network.without_tools = {A, C}
+    with pytest.raises(Inconclusive, match="no tool"):
+        meter_of(network, Effect(loss=1), [A, B], partly=True)
 
 
 def test_a_target_without_a_working_path_is_accepted_only_under_another_fault():
