@@ -37,10 +37,22 @@ def meter(
     def sides() -> PodSides:
         # Without a `target`, all packets of a pod get the fault, also those to its node.
         nodes = [] if far else list(dict.fromkeys(map(_node_of, pods)))
-        return PodSides(cluster, pods, [pod for pod in far if pod not in pods], nodes)
+        return PodSides(cluster, *_distinct_sides(pods, far), nodes)
 
     probe = Reachability(cluster) if effect.loss == 1 else AgentFilter(cluster)
     return NetworkMeter(lambda: sides().current(), probe, effect)
+
+
+def _distinct_sides(
+    pods: Sequence[Object], far: Sequence[Object]
+) -> tuple[Sequence[Object], Sequence[Object]]:
+    """Returns two sides such that every path between them gets the fault, although a pod may be selected for both.
+    The second is empty if that holds for every path between the pods."""
+    only_far = [pod for pod in far if pod not in pods]
+    only_near = [pod for pod in pods if pod not in far]
+    if only_near and not only_far:
+        return only_near, far
+    return pods, only_far
 
 
 def _effect(part: EmbeddedExperiment) -> Effect | None:

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
 from pytest_k8sha.experiments.faults.chaos_mesh import effects
 from pytest_k8sha.experiments.faults.chaos_mesh.embedded_experiments import EmbeddedExperiment
+from pytest_k8sha.experiments.faults.effects.reachability import Reachability
 
 
 def pod(**limits: str) -> dict[str, Any]:
@@ -115,3 +117,35 @@ def test_delay_and_loss_within_the_cluster_need_no_command(spec, known):
     far = [pod()] if "target" in spec else []
     meter = effects.meter(None, EmbeddedExperiment("NetworkChaos", spec), [pod()], far=far)
     assert (meter is not None) is known
+
+
+@pytest.mark.parametrize(("near", "far"), [("123", "1"), ("123", "123"), ("12", "23")])
+def test_a_partition_is_measured_if_pods_are_on_both_sides(monkeypatch, near, far):
+    pods = {
+        number: pod()
+        | {
+            "metadata": {"name": number, "namespace": "shop", "uid": number},
+            "status": {"podIPs": [{"ip": number}]},
+        }
+        for number in "123"
+    }
+    cut = []
+
+    def reaches(_, source, addresses):
+        return [item for item in addresses if {source["metadata"]["name"], item.ip} not in cut]
+
+    def resource(_, kind):
+        return SimpleNamespace(list=lambda _: list(pods.values()) if kind == "Pod" else [])
+
+    monkeypatch.setattr(Reachability, "reaches", reaches)
+    meter = effects.meter(
+        SimpleNamespace(resource=resource),
+        EmbeddedExperiment("NetworkChaos", {"action": "partition", **TARGET}),
+        [pods[number] for number in near],
+        far=[pods[number] for number in far],
+    )
+    meter.before()
+    assert meter.look().holds is False
+
+    cut += [{one, other} for one in near for other in far]
+    assert meter.look().holds is True
