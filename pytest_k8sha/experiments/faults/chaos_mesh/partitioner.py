@@ -57,6 +57,8 @@ class MeshPartitioner:
         self._cluster = cluster
         self._faults: dict[str, list[PodFault]] = {}
         """A pod gets a further one when the other side has new addresses."""
+        self._blocked: dict[str, set[tuple[str, str]]] = {}
+        """By the UID of a pod: each blocked address, with the pod's IP. A new sandbox has another IP, and no rules."""
         self._reachability = Reachability(cluster)
         self._verified: set[str] = set()
         """The UIDs of the pods whose partition was in effect at the last measurement."""
@@ -64,6 +66,14 @@ class MeshPartitioner:
     def partition(self, pod: Object, addresses: Sequence[Address]) -> None:
         service = self._cluster.resource("v1", "Service").get("kubernetes", "default")
         targets = external_targets(addresses, service["spec"]["clusterIPs"])
+
+        # A failover changes the Services of the other side. A needless injection may fail in a stopped container.
+        uid = pod["metadata"]["uid"]
+        blocked = self._blocked.setdefault(uid, set())
+        wanted = {(target, pod["status"]["podIP"]) for target in targets}
+        if wanted <= blocked:
+            return
+
         spec = {
             "action": "partition",
             "direction": "both",
@@ -71,8 +81,9 @@ class MeshPartitioner:
             "duration": MAX_DURATION,
         }
         fault = PodFault(self._cluster, pod, "NetworkChaos", spec)
-        self._faults.setdefault(pod["metadata"]["uid"], []).append(fault)
+        self._faults.setdefault(uid, []).append(fault)
         fault.inject()
+        blocked.update(wanted)
 
     def reaches(self, pod: Object, addresses: Sequence[Address]) -> list[Address]:
         """Returns the addresses that answer a TCP connection from the pod.
@@ -113,6 +124,7 @@ class MeshPartitioner:
     def rejoin(self, pod: Object) -> None:
         uid = pod["metadata"]["uid"]
         self._verified.discard(uid)
+        self._blocked.pop(uid, None)
         for fault in self._faults.get(uid, []):
             fault.recover()
         self._faults.pop(uid, None)

@@ -67,8 +67,10 @@ class Partitioned:
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
         self.result: ExecResult | None = TIMEOUT
         self.state, self.injected = "running", True
+        self.injections = []
         fault = SimpleNamespace(
-            inject=lambda: None, problem=lambda: "" if self.injected else "not injected"
+            inject=lambda: self.injections.append(1),
+            problem=lambda: "" if self.injected else "not injected",
         )
         monkeypatch.setattr(reachability, "execute", self.execute)
         monkeypatch.setattr(partitioner, "PodFault", lambda *_: fault)
@@ -77,6 +79,7 @@ class Partitioned:
         self.pod = {
             "metadata": {"name": "db", "namespace": "shop", "uid": "1"},
             "spec": {"containers": [{"name": "a"}]},
+            "status": {"podIP": "10.244.0.2"},
         }
         self.partitioner = partitioner.MeshPartitioner(cluster)
         self.partitioner.partition(self.pod, [PEER])
@@ -94,6 +97,17 @@ class Partitioned:
 
     def reaches(self) -> list[Address]:
         return self.partitioner.reaches(self.pod, [PEER])
+
+
+def test_only_a_new_address_or_sandbox_needs_another_injection(monkeypatch):
+    pod = Partitioned(monkeypatch)
+    pod.partitioner.partition(pod.pod, [PEER, Address("10.96.0.9", 0)])
+    pod.partitioner.partition(pod.pod, [PEER])
+    assert len(pod.injections) == 2
+
+    pod.pod["status"]["podIP"] = "10.244.0.3"
+    pod.partitioner.partition(pod.pod, [PEER])
+    assert len(pod.injections) == 3
 
 
 def test_a_measured_partition_still_counts_after_the_container_exits(
