@@ -83,7 +83,11 @@ def test_recovery_after_a_killed_run_ends_the_partition(kind_cluster, pods):
         partition(kind_cluster, pods, peer="replica", api=True),
         connections(kind_cluster, pods),
     )
-    experiment.engine.inject(experiment.preflight())
-    assert connections(kind_cluster, pods) == {"client primary", "replica api"}
-    kind_cluster.provider.faults(kind_cluster.state).heal()
-    assert connections(kind_cluster, pods) == before
+    plan = experiment.preflight()
+    try:
+        experiment.engine.inject(plan)
+        assert connections(kind_cluster, pods) == {"client primary", "replica api"}
+        kind_cluster.provider.faults(kind_cluster.state).heal()
+        assert connections(kind_cluster, pods) == before
+    finally:
+        experiment.engine.recover(plan)  # ends the thread that follows the pods

@@ -33,7 +33,7 @@ def test_the_replica_takes_over_and_no_write_is_lost(
         kind_cluster, images, drill(postgres_image, tmp_path), tmp_path
     )
     assert completed.code == 0
-    assert "no longer reaches" in completed.stderr
+    assert "no answer" in completed.stderr
     assert completed.stderr.index("data complete") < completed.stderr.index("fault removed")
     assert "RPO <= 0 s, measured [0, 0] s" in completed.stdout
     [(shortest, longest)] = re.findall(
