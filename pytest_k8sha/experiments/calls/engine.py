@@ -191,4 +191,6 @@ def experiment_of(
     spec = experiment_spec(
         "break-calls", first.action, calls=calls, latency=latency, blastRadius="100%"
     )
-    return Experiment(cluster, spec, _TestCallsEngine(cluster, proxy, faults))
+
+    # The test asks how the application copes. A killed pod that cannot start without its dependency must fail it.
+    return Experiment(cluster, spec, _TestCallsEngine(cluster, proxy, faults), encloses=False)

@@ -180,6 +180,7 @@ class Experiment:
 
     ``folder`` holds the lock files, and defaults to the user's state folder. Experiments nest: one that
     starts in the block of another shares its lock. In another thread, it needs that lock or experiment as ``within``.
+    Without ``encloses``, the experiments in its block wait for their steady state as if they were alone.
 
     A file lock excludes other processes on this machine, and the Lease ``kube-system/k8sha-experiment`` excludes other
     machines. Another run can take the Lease only if its holder was suspended for longer than all phase deadlines plus
@@ -198,6 +199,7 @@ class Experiment:
         on_phase: Callable[[Phase], None] | None = None,
         folder: Path | None = None,
         within: Experiment | ClusterLock | None = None,
+        encloses: bool = True,
     ) -> None:
         self.cluster = cluster
         self.spec = spec
@@ -208,6 +210,7 @@ class Experiment:
         self._on_phase = on_phase
         self._folder = folder
         self._within = within
+        self._encloses = encloses
         self._undone_early = False
         self._plan: Plan | None = None
         self._enclosing: Experiment | None = None
@@ -277,7 +280,8 @@ class Experiment:
 
             # From here on, the fault is undone whatever happens: a failed injection may have changed something too.
             first_error: BaseException | None = None
-            _running.set((*_running.get(), self))
+            if self._encloses:
+                _running.set((*_running.get(), self))
             try:
                 self._inject(plan)
                 self._prove(plan)

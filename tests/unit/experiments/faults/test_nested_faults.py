@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
 from types import SimpleNamespace
 
 import pytest
 
 from pytest_k8sha.core.errors import Inconclusive
 from pytest_k8sha.core.model import Impact
+from pytest_k8sha.experiments.calls.engine import experiment_of
+from pytest_k8sha.experiments.calls.fault import CallFault
 from pytest_k8sha.experiments.faults.engine import Candidates, Observation, Target
 from pytest_k8sha.experiments.faults.experiment import Experiment, NotRecovered, running_on
 from pytest_k8sha.experiments.faults.faults import pod_fault_spec
@@ -84,6 +87,21 @@ def test_a_pod_of_another_workload_that_never_returns_is_reported_by_the_outermo
 
     with pytest.raises(NotRecovered, match="web-0"), stop("db-0", down), stop("db-1", down), inner:
         pass
+
+
+def test_a_pod_must_return_while_calls_are_broken(monkeypatch):
+    monkeypatch.setattr(Experiment, "_lock", lambda _: nullcontext())
+    proxy = SimpleNamespace(
+        callers=lambda _: [{"metadata": {"name": "web-0", "namespace": "shop"}}],
+        injected=lambda _: nullcontext(),
+        sync=lambda: None,
+    )
+    calls = experiment_of(cluster_named("east"), proxy, [CallFault.parse("web -> db refuse")])
+
+    with calls.running():
+        inner = stop("web-0", set(), peers=["web-0"], returns=False)
+        with pytest.raises(NotRecovered, match="web-0"), inner:
+            pass
 
 
 def test_a_node_fault_between_two_pod_faults_does_not_wait_for_the_outer_ones_workload():
