@@ -280,6 +280,7 @@ class ContinuousWrites(FaultObserver):
             self._replication = replication.replication_within(self.primary)
             return
 
+        has_failed = self._outage and any(sample.failed for sample in self._outage.samples())
         seconds = self._stream.write_seconds()
         check = replication.ReplicationCheck(
             self.primary, standby.name, self._read_back, self._freeze_standby, seconds
@@ -290,7 +291,9 @@ class ContinuousWrites(FaultObserver):
         thawed = clock.now()
         self._await_next()
         self._measured_since = clock.now()
-        if self._outage and not self._other_faults:
+
+        # Leaving that pause out also drops the earlier writes, so they must have nothing to show.
+        if self._outage and not self._other_faults and not has_failed:
             self._outage.count_from(thawed)
 
     @property
@@ -333,8 +336,9 @@ class ContinuousWrites(FaultObserver):
         began = clock.now()
 
         def is_primary_up() -> bool:
-            writes_to_standby = self._route and self._route.has_failed_over
-            return self._stream.has_written_since(began) and not writes_to_standby
+            # In this order, a write that the standby acknowledges meanwhile is not taken for the primary's.
+            has_written = self._stream.has_written_since(began)
+            return has_written and not (self._route and self._route.has_failed_over)
 
         refusal = self._read_back.await_writable(standby, unless=is_primary_up)
         if refusal:

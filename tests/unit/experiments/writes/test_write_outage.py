@@ -143,6 +143,17 @@ def test_the_recovery_ends_when_the_standby_accepts_writes(pair, whole):
     assert pair.judge.timelines[0]["figures"]["recovery"][1] >= 1.0
 
 
+def test_the_test_of_the_replication_hides_no_earlier_outage(pair):
+    with suppress(AssertionError), writes_to(pair, "downtime <= 2s", standby=True):
+        pair.east.is_writable = False
+        clock.pause(3.0)
+        pair.east.is_writable = True
+        with pair.east.lost():
+            pair.west.is_writable = True
+
+    assert pair.verdicts()["downtime"] == "failed"
+
+
 def test_functions_that_ignore_their_cluster_show_no_recovery_of_a_standby(pair):
     other = Site("other")
     functions = {"write": lambda _, *entry: other.write(*entry), "read": lambda _: other.read()}
