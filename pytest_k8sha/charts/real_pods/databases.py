@@ -52,6 +52,7 @@ class ReleaseDatabase:
         database = self._find()
         self._require_persistence(database)
 
+        await_primary(database)  # a refused write would exclude the database from the later steps
         if seq == 1:
             self._create_table(database)
         with closing(DatabaseStore(database, self._table)) as store:
