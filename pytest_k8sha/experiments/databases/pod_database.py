@@ -272,6 +272,10 @@ class PodDatabase:
                 for name in names:
                     session.create(name)
             yield primary
+        except GeneratorExit:
+            # The garbage collector runs in any thread, where a wait for other threads can deadlock. The journal has
+            # the tables.
+            raise
         except BaseException:
             # The journal entry remains, so this is retried at the end of the run.
             with suppress(K8shaError):

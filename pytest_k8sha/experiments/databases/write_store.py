@@ -98,9 +98,9 @@ class DatabaseStore:
             return WriteOutcome.FAIL
 
         outcome = connection.write(seq, payload)
-        if not isinstance(
-            connection, TableConnection
-        ):  # only its responses to writes show its role
+
+        # Only the responses of another connection show the member's role.
+        if not isinstance(connection, TableConnection):
             is_known = outcome is not WriteOutcome.INFO
             status = Status(primary=outcome is WriteOutcome.OK)
             self._statuses[member] = status if is_known else "it did not confirm a write"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 from types import SimpleNamespace
 from typing import Any
 
@@ -11,6 +12,7 @@ from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.experiments.databases.selection import database_of
 from pytest_k8sha.experiments.databases.write_store import DatabaseStore
 from pytest_k8sha.experiments.writes.data_loss.writes import WriteOutcome
+from tests.unit.experiments.databases.fakes import World, primary
 
 
 class FakeDatabase:
@@ -93,3 +95,14 @@ def test_of_several_shards_the_test_must_name_one() -> None:
         database_of(CLUSTER, ORDERS, [FakeDatabase("db-0"), FakeDatabase("db-1")])
 
     assert refusal.value.allowed == ["pod/db-0", "pod/db-1"]
+
+
+def test_the_garbage_collector_leaves_tables_to_the_journal(monkeypatch) -> None:
+    world = World(monkeypatch)
+    world.pod("orders-0", primary())
+    [database] = world.discover()
+
+    database.temporary_tables(["abandoned"])
+    gc.collect()
+
+    assert "abandoned" in world.servers["orders-0"].tables
