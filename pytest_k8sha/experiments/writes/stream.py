@@ -36,6 +36,7 @@ class WriteStream(LedgerWriter):
     """Writes to ``primary``, or through ``route``. It raises a mistake in the test's functions as it is."""
 
     _unavailable = StoreUnavailable
+    _remedy = "call writes on the primary, and enter its block before that of the fault"
 
     def __init__(
         self, ledger: Ledger, primary: TimedStore, objective: WritesObjective, route: Writer | None

@@ -68,6 +68,8 @@ class LedgerWriter:
     """What a store raises when it is down. Any other error ends the writes."""
 
     _subject = "the store"
+    _remedy = ""
+    """What to do if the store accepts no writes before the fault."""
 
     def __init__(
         self,
@@ -166,7 +168,7 @@ class LedgerWriter:
         problem = (
             f"{self._subject} does not accept writes before the fault: {counts} were acknowledged"
         )
-        raise Inconclusive(with_load(problem, self.last_failure))
+        raise Inconclusive(with_load(problem, self.last_failure), remedy=self._remedy)
 
     def compare(
         self,
