@@ -11,7 +11,6 @@ from pytest_k8sha.core.errors import K8shaError, NotEvaluated
 from pytest_k8sha.core.model import nonce
 from pytest_k8sha.experiments.writes.data_loss.ledger import Ledger
 from pytest_k8sha.experiments.writes.data_loss.writer import LedgerWriter
-from pytest_k8sha.experiments.writes.data_loss.writes import WriteOutcome
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -60,9 +59,6 @@ class DataTracker:
         path = earlier.path if earlier else self._folder / nonce("ledger")
         with closing(Ledger.open(path)) as ledger, ledger.write() as attempt:
             attempt.outcome = store.write(attempt.seq, attempt.payload)
-
-        if attempt.outcome is not WriteOutcome.OK:
-            raise NotEvaluated(attempt.outcome.failure)
         self._ledgers[store] = ledger
 
     def _read(self, store: Store) -> Data:

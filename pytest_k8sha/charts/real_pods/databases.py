@@ -52,30 +52,27 @@ class ReleaseDatabase:
         database = self._find()
         self._require_persistence(database)
 
-        await_primary(database)  # a refused write would exclude the database from the later steps
-        if seq == 1:
-            self._create_table(database)
-        with closing(DatabaseStore(database, self._table)) as store:
-            return store.write(seq, payload)
+        # A failure excludes the database from the later steps, so this waits longer than `DatabaseStore.write`.
+        with closing(database.session(await_primary(database))) as session:
+            if seq == 1:
+                session.create(self._table)
+            session.write(self._table, seq, payload)
+        return WriteOutcome.OK
 
     def read(self) -> list[Record]:
         database = self._find()
-        await_primary(database, _ELECTION)
+        primary = await_primary(database, _ELECTION)
         store = DatabaseStore(database, self._table)
         try:
             return store.read()
         except StoreUnavailable:
-            # This tells a missing table from a server that cannot be asked.
-            self._create_table(database)
+            # This tells a missing table from a server that cannot be asked. It never empties an existing table.
+            with closing(database.session(primary)) as session:
+                session.create(self._table)
             return store.read()
 
     def explain_loss(self) -> Reason:
         return _LOSS
-
-    def _create_table(self, database: PodDatabase) -> None:
-        """It never empties an existing table."""
-        with closing(database.session(await_primary(database))) as session:
-            session.create(self._table)
 
     def _find(self) -> PodDatabase:
         """Discovers the database again, because a step can replace its controller, or rename it."""
