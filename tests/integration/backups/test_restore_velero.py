@@ -9,7 +9,7 @@ import os
 import re
 import shlex
 import sys
-from contextlib import closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from datetime import timedelta
 from types import SimpleNamespace
 
@@ -31,6 +31,9 @@ from pytest_k8sha.core.verdicts.judge import Judge
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.experiments.backups import plan
 from pytest_k8sha.experiments.backups.buckets import opened
+from pytest_k8sha.experiments.backups.namespaces.backup import back_up
+from pytest_k8sha.experiments.backups.namespaces.restore import restore
+from pytest_k8sha.experiments.backups.restore.destination import Destination
 from pytest_k8sha.models.backups.tools import THEN_BACK_UP
 from pytest_k8sha.systems.velero import SYSTEM as VELERO_SYSTEM
 from pytest_k8sha.systems.velero import archive, operations, server, trial_restore
@@ -710,6 +713,27 @@ class TestCoverage:
 
             include(placeholder("cellar"), placeholder("pantry"))
             assert finding_of_tea(velero, tmp_path).verdict is Verdict.NOT_EVALUATED
+
+
+@pytest.mark.usefixtures("pantry")  # for the Deployment that stands for the server
+class TestBackupOfATest:
+    def test_a_copy_is_restored_without_its_custom_resource_and_removed(self, velero, tmp_path):
+        # Another run, for which the vault is a user's namespace.
+        cluster = connect(velero.cluster, "r-copy", tmp_path)
+        copy, named = nonce("k8sha-restore"), {}
+        cluster.wait("deployment/velero", namespace="velero")
+
+        with ExitStack() as cleanup:
+            saved = back_up(cluster, "vault", "velero", cleanup, clock.Deadline(60))
+            destination = Destination(cluster, {"vault": copy}, cleanup, simulate=False)
+            restore(saved, destination, 60, isolated=True, allow_kinds=(), report=named.update)
+
+            assert cluster.get("secret/combination", copy)["data"]
+
+        assert "Deed vault/main-street-1" in named
+        assert [subject for subject, reason in named.items() if "differs" in reason] == []
+        assert cluster.resource(API, "Restore").list("velero") == []
+        assert leftover_restore_namespaces(cluster) == []
 
 
 def resource_policy(action):
