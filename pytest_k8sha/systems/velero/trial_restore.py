@@ -119,7 +119,15 @@ def restores(
         reason = "its disk was skipped, so the restore of its files was not tested"
         judge.inconclusive(f"{key}: files", reason, about=key)
 
-    mapping = {name: nonce("k8sha-restore") for name in plan.namespaces}
+    # Velero would read a name such as `*` as a pattern, and restore what it matches in place, without safeguards.
+    saved = {key.namespace for key in stored.objects if key.namespace}
+    mapping = {name: nonce("k8sha-restore") for name in plan.namespaces if name in saved}
+    if not mapping:
+        raise Inconclusive(
+            f"nothing was restored, because backup {stored.name} holds no namespace of the restore plan",
+            remedy="list the full name of each namespace under `velero.namespaces`, and include it in the backup",
+        )
+
     rows = [{"namespace": name, "restored as": scratch} for name, scratch in mapping.items()]
     judge.table("namespaces", rows)
 

@@ -80,6 +80,21 @@ def test_the_policy_exists_for_as_long_as_the_pods(prod):
     assert isolation_verdict(judge) is Verdict.PASSED
 
 
+@pytest.mark.parametrize("name", ["*", "sho*", "absent"])
+def test_nothing_is_restored_without_a_namespace_of_the_backup(prod, name):
+    with pytest.raises(Inconclusive):
+        restore(prod, namespaces=[name])
+
+    assert prod.created == {}
+
+
+def test_velero_gets_no_pattern_of_namespaces(prod):
+    judge = restore(prod, namespaces=["shop", "team-*"])
+
+    assert prod.restore_spec["includedNamespaces"] == ["shop"]
+    assert any(finding.is_inconclusive for finding in judge.findings)
+
+
 def test_recover_stops_the_pods_only_in_the_namespaces_of_its_run(prod):
     prod.run = SimpleNamespace(id="killed")
     prod.objects = [resource("Pod", "copy/worker"), resource("Pod", "not-ours/worker")]
