@@ -3,20 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.api.running_test import never_skipped
 from pytest_k8sha.clusters.cluster import ConnectedCluster
 from pytest_k8sha.clusters.faults import InjectedFault
-from pytest_k8sha.core import clock
 from pytest_k8sha.core.durations import text_of
 from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.kubernetes.objects import labels_of, name_of
 from pytest_k8sha.core.kubernetes.well_known_labels import ZONE
 from pytest_k8sha.core.text import listed
-from pytest_k8sha.core.wait import wait_at_most
+from pytest_k8sha.experiments.faults.blocks import failover
 from pytest_k8sha.experiments.faults.blocks.members import validate
 from pytest_k8sha.experiments.faults.blocks.pods import await_workload, spec_of
 from pytest_k8sha.experiments.faults.experiment import Experiment
@@ -24,7 +23,6 @@ from pytest_k8sha.experiments.faults.namespaces import with_fields
 from pytest_k8sha.experiments.faults.network.engine import NetworkEngine
 from pytest_k8sha.experiments.faults.network.other_side import OtherSide
 from pytest_k8sha.experiments.faults.selection import Nodes, Pods
-from pytest_k8sha.experiments.probes.fault_events import observers
 from pytest_k8sha.models.nodes.node_roles import is_control_plane
 
 if TYPE_CHECKING:
@@ -36,10 +34,6 @@ if TYPE_CHECKING:
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 
 type Peer = Reference | ConnectedCluster | list[Reference]
-
-FAILOVER_TIMEOUT = 45.0
-"""Seconds that a measured partition lasts, unless a failover is seen earlier. By default, Patroni and Redis Sentinel
-replace a leader after 30 s."""
 
 API_SERVER = "apiserver"
 _OPPOSITE = {"both": "both", "ingress": "egress", "egress": "ingress"}
@@ -91,22 +85,14 @@ def injected(
         others = {each.name: each for each in peers if isinstance(each, ConnectedCluster)}
         engine = NetworkEngine(cluster, others)
         experiment = Experiment(cluster, with_fields(spec, sides.fields), engine)
-        awaits_failover = spec.spec.action == "partition" and sides.may_elect and observers()
-        has_successor = None
-        if awaits_failover and sides.workload:
-            has_successor = sides.workload.successor_test(members, sides.names)
+        until_failover: AbstractContextManager[None] = nullcontext()
+        if spec.spec.action == "partition" and sides.may_elect:
+            until_failover = failover.awaited(sides.workload, members, sides.names)
 
-        with experiment.announced(_title(spec, sides)):
-            failover = clock.Deadline(FAILOVER_TIMEOUT)
+        with experiment.announced(_title(spec, sides)), until_failover:
             for other in others.values():  # the fault also counts for what is measured there
                 other.injected_faults.append(InjectedFault())
             yield sides.names
-
-            # A leader that is cut off can go on acknowledging writes, which are lost only when it is replaced.
-            if awaits_failover and has_successor:
-                wait_at_most(has_successor, goal="another member takes over", timeout=failover.left)
-            elif awaits_failover:
-                experiment.hold(failover.left)
 
         if sides.workload:
             await_workload(sides.workload)

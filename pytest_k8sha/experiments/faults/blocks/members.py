@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass
+from functools import cache
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.clusters.verbs.pods import has_pod_template, own_pods
@@ -66,6 +67,11 @@ class WorkloadMembers:
     cluster: ConnectedCluster
     workload: Object
     databases: Callable[[], Sequence[Database]] = tuple
+
+    def __post_init__(self) -> None:
+        self.databases = cache(
+            self.databases
+        )  # the search runs commands in pods, which a fault may prevent
 
     def __str__(self) -> str:
         return f"{self.workload['kind'].lower()}/{name_of(self.workload)}"

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from typing import TYPE_CHECKING, Any
 
 from pydantic import ValidationError
@@ -13,7 +13,8 @@ from pytest_k8sha.core.errors import UsageError
 from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.core.kubernetes.pod_status import is_serving
 from pytest_k8sha.core.text import listed
-from pytest_k8sha.experiments.faults.blocks import empty_block
+from pytest_k8sha.experiments.faults.blocks import empty_block, failover
+from pytest_k8sha.experiments.faults.engines.pods import selection_of
 from pytest_k8sha.experiments.faults.engines.registry import engine_for
 from pytest_k8sha.experiments.faults.experiment import Experiment, running_on
 from pytest_k8sha.experiments.faults.namespaces import with_fields
@@ -74,7 +75,11 @@ def injected(
     targeted = _with_targets(cluster, spec, pods)
     experiment = Experiment(cluster, targeted, engine_for(cluster, targeted))
     is_block = targeted.spec.action in {"stop", "freeze"}
-    with experiment.announced(_title(spec, names), is_block=is_block):
+    is_partly_frozen = spec.spec.action == "freeze" and selection_of(spec).process
+    until_failover = (
+        failover.awaited(workload, members, names) if is_partly_frozen else nullcontext()
+    )
+    with experiment.announced(_title(spec, names), is_block=is_block), until_failover:
         yield names
 
     await_workload(workload)
