@@ -218,7 +218,7 @@ def test_every_program_dies_with_its_parent():
     """`processes.run` and `processes.interactive` always have a watchdog."""
     watch_their_parent = {
         "clusters/providers/local/startup.py",
-        "experiments/probes/availability.py",
+        "experiments/probes/sender_process.py",
     }
 
     without_watchdog = {

@@ -9,6 +9,7 @@ import threading
 from collections.abc import Awaitable, Callable
 from concurrent.futures import Future
 from contextvars import copy_context
+from functools import cache
 from typing import Any
 
 from pytest_k8sha.core.safety.free_text import mask_output
@@ -20,7 +21,6 @@ MISTAKES = (NameError, TypeError, AttributeError, ImportError, SyntaxError, NotI
 
 _LONGEST_DESCRIPTION = 300
 
-_loop: asyncio.AbstractEventLoop | None = None
 _starting_loop = threading.Lock()
 
 
@@ -83,10 +83,12 @@ def _submit(awaitable: Callable[[], Awaitable[Any]]) -> Future[Any]:
 
 def _event_loop() -> asyncio.AbstractEventLoop:
     """Returns the one loop of this process. A client that a function caches is bound to the loop that created it."""
-    global _loop
+    with _starting_loop:  # the cache alone lets two threads start one each
+        return _start_event_loop()
 
-    with _starting_loop:
-        if _loop is None:
-            _loop = asyncio.new_event_loop()
-            threading.Thread(target=_loop.run_forever, name="k8sha-async", daemon=True).start()
-        return _loop
+
+@cache
+def _start_event_loop() -> asyncio.AbstractEventLoop:
+    loop = asyncio.new_event_loop()
+    threading.Thread(target=loop.run_forever, name="k8sha-async", daemon=True).start()
+    return loop

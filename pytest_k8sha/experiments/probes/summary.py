@@ -8,17 +8,18 @@ from __future__ import annotations
 
 import math
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Protocol
 
 from pytest_k8sha.core.model import Verdict
 from pytest_k8sha.experiments.probes.sample import RequestOutcome, Sample
 from pytest_k8sha.experiments.probes.windows import quantile
 
 if TYPE_CHECKING:
+    from pathlib import Path
+
     from pytest_k8sha.core.verdicts.judge import Judge
     from pytest_k8sha.experiments.probes.interval import Interval
     from pytest_k8sha.experiments.probes.outage import Fault, Judgement, Outage
-    from pytest_k8sha.experiments.probes.source import Source
     from pytest_k8sha.experiments.probes.windows import Window
 
 WINDOWS_KEPT = 200
@@ -27,8 +28,19 @@ STEPS = 240
 """Columns of the timeline strip; each aggregates the samples of a short period."""
 
 
+class Series(Protocol):
+    """What a timeline says about its `source.Source`."""
+
+    name: str
+    rate: float
+    timeout: float
+    started: str
+    path: Path | None
+    digest: str
+
+
 def report(
-    source: Source, outage: Outage, judge: Judge, subject: str, *, name: str, about: object
+    source: Series, outage: Outage, judge: Judge, subject: str, *, name: str, about: object
 ) -> None:
     """Reports a finding and a measurement for each clause of the objective, and the summary. ``name`` and ``about``
     are as for `Judge.failed`. Raises `UsageError` if there is no objective."""
@@ -60,7 +72,7 @@ def report(
 
 
 def summary(
-    source: Source, outage: Outage, subject: str, judgements: Sequence[Judgement] = ()
+    source: Series, outage: Outage, subject: str, judgements: Sequence[Judgement] = ()
 ) -> dict[str, Any]:
     """Returns the plain data from which the report draws the probe's timeline."""
     began = outage.began

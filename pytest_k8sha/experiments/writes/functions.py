@@ -16,8 +16,12 @@ from pytest_k8sha.core.model import nonce
 from pytest_k8sha.core.runtime import user_functions
 from pytest_k8sha.core.runtime.signatures import signature_of
 from pytest_k8sha.experiments.probes.function_target import failure_in
-from pytest_k8sha.experiments.writes.data_loss.writes import Record, StoreUnavailable, WriteOutcome
-from pytest_k8sha.experiments.writes.store import WRITE_TIMEOUT
+from pytest_k8sha.experiments.writes.data_loss.writes import (
+    WRITE_TIMEOUT,
+    Record,
+    StoreUnavailable,
+    WriteOutcome,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster

@@ -14,9 +14,9 @@ from pytest_k8sha.core.kubernetes.objects import name_of
 from pytest_k8sha.experiments.probes.objective import FASTEST
 from pytest_k8sha.experiments.writes.continuous import ContinuousWrites, WritesSetup
 from pytest_k8sha.experiments.writes.data_loss.writer import new_ledger
+from pytest_k8sha.experiments.writes.data_loss.writes import WRITE_TIMEOUT
 from pytest_k8sha.experiments.writes.functions import FunctionStore, require_function
 from pytest_k8sha.experiments.writes.objective import WritesObjective
-from pytest_k8sha.experiments.writes.store import WRITE_TIMEOUT
 from pytest_k8sha.experiments.writes.stream import SLOWEST
 
 if TYPE_CHECKING:

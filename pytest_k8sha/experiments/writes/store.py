@@ -8,16 +8,18 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from pytest_k8sha.core.runtime import user_functions
-from pytest_k8sha.experiments.writes.data_loss.writes import Record, StoreUnavailable, WriteOutcome
+from pytest_k8sha.experiments.writes.data_loss.writes import (
+    WRITE_TIMEOUT,
+    Record,
+    StoreUnavailable,
+    WriteOutcome,
+)
 
 if TYPE_CHECKING:
     from pytest_k8sha.experiments.databases.write_store import DatabaseStore
     from pytest_k8sha.experiments.writes.functions import FunctionStore
 
 __tracebackhide__ = True  # pytest shows the test's line, not this module's frames
-
-WRITE_TIMEOUT = 10.0
-"""Seconds after which a write counts as not acknowledged."""
 
 
 class TimedStore:

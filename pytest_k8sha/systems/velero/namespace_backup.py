@@ -14,10 +14,9 @@ from pytest_k8sha.clusters.verbs.wait import Wait
 from pytest_k8sha.core import commands
 from pytest_k8sha.core.errors import ApiError, WaitFailed
 from pytest_k8sha.core.kubernetes.object_keys import Key
-from pytest_k8sha.experiments.backups.manifests.apply import clean
+from pytest_k8sha.experiments.backups.manifests.apply import RestoreFailed, clean
 from pytest_k8sha.experiments.backups.namespaces.method import BackupFailed, SavedNamespace
 from pytest_k8sha.experiments.backups.namespaces.restore import require_bindable_claims
-from pytest_k8sha.experiments.backups.restore.method import RestoreFailed
 from pytest_k8sha.extension import Impact, WaitTimeout, annotations_of, name_of, value_at
 from pytest_k8sha.models.backups.objects import ClusterObjects
 from pytest_k8sha.systems.velero import operations, readiness, restore_scope

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from pytest_k8sha.experiments.backups.manifests.apply import RestoreFailed
 from pytest_k8sha.experiments.backups.namespaces.method import BackupFailed
-from pytest_k8sha.experiments.backups.restore.method import RestoreFailed
 from pytest_k8sha.extension import K8shaError, annotations_of, name_of, redact_text, value_at
 from pytest_k8sha.systems.velero.installation import GROUP, NODE_AGENTS, Installation
 from pytest_k8sha.systems.velero.volume_methods import file_backup_limit

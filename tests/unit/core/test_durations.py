@@ -6,7 +6,7 @@ import pytest
 
 from pytest_k8sha.core import durations
 from pytest_k8sha.core.plan_file import duration
-from pytest_k8sha.experiments.faults import abort, spec
+from pytest_k8sha.experiments.faults import abort, selection
 from pytest_k8sha.experiments.probes import control_plane_thresholds, traffic_thresholds
 from pytest_k8sha.experiments.probes.objective import Objective
 
@@ -27,7 +27,7 @@ def test_every_place_reads_the_same_durations(text: str, seconds: float) -> None
     """Plan files, options, objectives, abort conditions and experiments take ``2m`` and ``2min`` for two minutes."""
     assert durations.seconds(text) == pytest.approx(seconds)
     assert duration(text) == pytest.approx(seconds)
-    assert spec._seconds(text) == pytest.approx(seconds)
+    assert selection._seconds(text) == pytest.approx(seconds)
     assert control_plane_thresholds.seconds(text) == pytest.approx(seconds)
     assert Objective.parse(f"downtime <= {text}").clauses[0].limit == pytest.approx(seconds)
     assert traffic_thresholds.read([f"drain within {text}"])["drain"].within == pytest.approx(

@@ -25,7 +25,6 @@ from pytest_k8sha.core.text import listed
 from pytest_k8sha.core.wait import eventually
 from pytest_k8sha.experiments.backups.manifests import tokens
 from pytest_k8sha.experiments.backups.manifests.backup import AT_ONCE
-from pytest_k8sha.experiments.backups.restore.method import RestoreFailed
 
 if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
@@ -48,6 +47,10 @@ _SERVER_FIELDS = {*normalize.METADATA} - {
     "deletionGracePeriodSeconds",
 }
 """The ``metadata`` fields that are removed before an object is applied."""
+
+
+class RestoreFailed(K8shaError, AssertionError):
+    """A restore did not bring the application back."""
 
 
 @dataclass

@@ -16,12 +16,11 @@ from pytest_k8sha.core.errors import EnvironmentFailure, Inconclusive
 from pytest_k8sha.core.kubernetes.objects import value_at
 from pytest_k8sha.core.model import Impact
 from pytest_k8sha.core.settings import Settings
-from pytest_k8sha.experiments.backups.manifests.apply import apply_all
+from pytest_k8sha.experiments.backups.manifests.apply import RestoreFailed, apply_all
 from pytest_k8sha.experiments.backups.namespaces import claim_mounts
 from pytest_k8sha.experiments.backups.namespaces.method import BackupFailed, SavedNamespace
 from pytest_k8sha.experiments.backups.namespaces.restore import require_bindable_claims
 from pytest_k8sha.experiments.backups.outcome.state import CLAIM
-from pytest_k8sha.experiments.backups.restore.method import RestoreFailed
 from pytest_k8sha.experiments.backups.volumes.node_access import NodeAccess, node_access
 
 if TYPE_CHECKING:

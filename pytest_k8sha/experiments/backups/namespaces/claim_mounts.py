@@ -17,8 +17,8 @@ from pytest_k8sha.core.kubernetes.owners import is_daemon_set_pod
 from pytest_k8sha.core.kubernetes.quantity import format_quantity, parse
 from pytest_k8sha.core.kubernetes.storage import claim_names
 from pytest_k8sha.core.model import nonce
+from pytest_k8sha.experiments.backups.manifests.apply import RestoreFailed
 from pytest_k8sha.experiments.backups.outcome.state import CLAIM, VOLUME
-from pytest_k8sha.experiments.backups.restore.method import RestoreFailed
 from pytest_k8sha.experiments.connections.probing import probe_pods
 
 if TYPE_CHECKING:

@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING
 from pytest_k8sha.core.errors import Inconclusive, WaitFailed, WaitTimeout
 from pytest_k8sha.core.text import listed
 from pytest_k8sha.experiments.backups.isolation.namespaces import SUBJECT
+from pytest_k8sha.experiments.backups.manifests.apply import RestoreFailed
 from pytest_k8sha.experiments.backups.manifests.completeness import Class
 from pytest_k8sha.experiments.backups.outcome.state import CLAIM, RestoredState
 from pytest_k8sha.experiments.backups.outcome.verdicts import RestoreTarget, RestoreVerdicts
 from pytest_k8sha.experiments.backups.restore.driver import Restore
-from pytest_k8sha.experiments.backups.restore.method import RestoreFailed
 from pytest_k8sha.experiments.backups.restore.safeguards import Exemptions
 from pytest_k8sha.experiments.traffic.applied_workloads import is_workload
 from pytest_k8sha.models.network import unevaluated

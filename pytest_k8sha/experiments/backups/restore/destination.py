@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.clusters.cluster import ConnectedCluster
     from pytest_k8sha.core.clock import Deadline
     from pytest_k8sha.core.kubernetes.objects import Object
-    from pytest_k8sha.experiments.backups.restore.method import RestoreMethod
+    from pytest_k8sha.experiments.backups.restore.saved import SavedObjects
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 
@@ -47,16 +47,16 @@ class Destination:
         """Whether it is a whole local cluster, where neither containers nor operators run."""
         return not self.namespaces and sealing.is_local(self.cluster.state)
 
-    def is_origin_of(self, method: RestoreMethod) -> bool:
+    def is_origin_of(self, backup: SavedObjects) -> bool:
         """Whether the backup is known to be of this cluster."""
-        return bool(method.origin) and method.origin == self.cluster.capabilities.uid
+        return bool(backup.origin) and backup.origin == self.cluster.capabilities.uid
 
-    def foreign_objects(self, method: RestoreMethod) -> dict[Key, Object]:
+    def foreign_objects(self, backup: SavedObjects) -> dict[Key, Object]:
         """Returns the objects that would be copies of somebody else's."""
-        exempt = set(method.own_namespaces)
-        if self.is_origin_of(method):
+        exempt = set(backup.own_namespaces)
+        if self.is_origin_of(backup):
             exempt |= {original for original, name in self.namespaces.items() if original == name}
-        return {key: obj for key, obj in method.objects.items() if key.namespace not in exempt}
+        return {key: obj for key, obj in backup.objects.items() if key.namespace not in exempt}
 
     def key_of(self, original: Key) -> Key:
         """Identifies an object of the backup after the restore."""
@@ -89,17 +89,17 @@ class Destination:
             unlisted |= problems
         return objects, unlisted
 
-    def prepare(self, method: RestoreMethod, deadline: Deadline) -> None:
+    def prepare(self, backup: SavedObjects, deadline: Deadline) -> None:
         """Seals a local cluster against the objects of another, and provides the namespaces."""
         state = self.cluster.state
-        is_other_cluster = not self.is_origin_of(method)
-        if sealing.is_local(state) and is_other_cluster and self.foreign_objects(method):
+        is_other_cluster = not self.is_origin_of(backup)
+        if sealing.is_local(state) and is_other_cluster and self.foreign_objects(backup):
             sealing.seal(state)
 
         for original in self.namespaces:
-            self._prepare_namespace(method, original, deadline)
+            self._prepare_namespace(backup, original, deadline)
 
-    def _prepare_namespace(self, method: RestoreMethod, original: str, deadline: Deadline) -> None:
+    def _prepare_namespace(self, backup: SavedObjects, original: str, deadline: Deadline) -> None:
         cluster = self.cluster
         name = self.namespaces[original]
         namespaces = cluster.resource("v1", "Namespace")
@@ -110,12 +110,12 @@ class Destination:
             accept=lambda current: current is None or not is_being_deleted(current),
             describe=lambda _: cluster.deletion_blockers(name),
         )
-        manifest = normalize.normal(method.namespace_object(original))
+        manifest = normalize.normal(backup.namespace_object(original))
         manifest.setdefault("metadata", {})["name"] = name
 
         # If this replaces a user's namespace, it is the only copy of their data, so no cleanup may delete it.
-        is_original = name == original and self.is_origin_of(method)
-        belongs_to_user = is_original and original not in method.own_namespaces
+        is_original = name == original and self.is_origin_of(backup)
+        belongs_to_user = is_original and original not in backup.own_namespaces
         if existing:
             if not belongs_to_user and not cluster.guard.owns(name):
                 raise UsageError(
@@ -124,7 +124,7 @@ class Destination:
                 )
 
             await_no_problem(
-                lambda: listed(self.remnants(method, backups.list_objects(cluster, name))),
+                lambda: listed(self.remnants(backup, backups.list_objects(cluster, name))),
                 goal="the deleted objects of the backup are gone",
                 timeout=deadline.left,
             )
@@ -146,18 +146,18 @@ class Destination:
             if delete:
                 self.cluster.delete_namespace(namespace, wait=False)
 
-    def remnants(self, method: RestoreMethod, live: Mapping[Key, Object]) -> list[Key]:
+    def remnants(self, backup: SavedObjects, live: Mapping[Key, Object]) -> list[Key]:
         """Returns the objects of the backup that are about to leave ``live``. Raises `UsageError` if one stays."""
         staying = []
         leaving = []
-        for original, obj in sorted(method.objects.items()):
+        for original, obj in sorted(backup.objects.items()):
             key = self.key_of(original)
             if key not in live:
                 continue
 
             # The garbage collector may not have reached a pod yet, which would answer with the old data.
             was_running = key.qualified == "Pod" and not is_terminated(obj)
-            if original in method.restorable and is_restorable(live[key]):
+            if original in backup.restorable and is_restorable(live[key]):
                 staying.append(key)
             elif was_running or is_being_deleted(live[key]):
                 leaving.append(key)

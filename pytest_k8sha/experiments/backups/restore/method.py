@@ -5,45 +5,22 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from typing import TYPE_CHECKING
 
-from pytest_k8sha.core.errors import K8shaError
-from pytest_k8sha.core.kubernetes.object_keys import Key
 from pytest_k8sha.experiments.backups.manifests import completeness
+from pytest_k8sha.experiments.backups.restore.saved import SavedObjects
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping
+    from collections.abc import Mapping
 
     from pytest_k8sha.core.clock import Deadline
     from pytest_k8sha.core.finding import Finding
+    from pytest_k8sha.core.kubernetes.object_keys import Key
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.experiments.backups.restore.destination import Destination
     from pytest_k8sha.experiments.backups.restore.safeguards import Safeguards
 
 
-class RestoreFailed(K8shaError, AssertionError):
-    """A restore did not bring the application back."""
-
-
-class RestoreMethod(ABC):
-    """A backup, and the way to create its objects again. They have their original namespaces and status."""
-
-    origin: str
-    """The UID of the cluster that was backed up; empty if it is unknown."""
-    objects: Mapping[Key, Object]
-    """All objects that a restore may bring back, also through their controllers."""
-    restorable: Mapping[Key, Object]
-    """Those that it must bring back."""
-    own_namespaces: Collection[str] = ()
-    """The original namespaces that this run has created. Their copies need no safeguards."""
-    absent: Collection[Key] = ()
-    """The objects that pods may need, and that the backup lacks on purpose."""
-
-    def namespace_object(self, original: str) -> Object:
-        """Returns the Namespace whose labels and annotations a restored namespace gets."""
-        return self.objects[Key("", "Namespace", "", original)]
-
-    def leave_out(self, unsafe: Mapping[Key, str]) -> Mapping[Key, str]:
-        """Returns all objects that `create` omits if it must omit ``unsafe``, each with the reason."""
-        return unsafe
+class RestoreMethod(SavedObjects, ABC):
+    """A backup, and the way to create its objects again."""
 
     @abstractmethod
     def create(

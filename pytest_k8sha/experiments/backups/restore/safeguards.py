@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from pytest_k8sha.core.kubernetes.object_keys import Key
     from pytest_k8sha.core.kubernetes.objects import Object
     from pytest_k8sha.experiments.backups.restore.destination import Destination
-    from pytest_k8sha.experiments.backups.restore.method import RestoreMethod
+    from pytest_k8sha.experiments.backups.restore.saved import SavedObjects
 
 __tracebackhide__ = True  # hide this module's frames in pytest tracebacks
 
@@ -63,18 +63,18 @@ class Safeguards:
         return outcome
 
 
-def set_up(method: RestoreMethod, destination: Destination, exemptions: Exemptions) -> Safeguards:
+def set_up(backup: SavedObjects, destination: Destination, exemptions: Exemptions) -> Safeguards:
     """Raises `Inconclusive` if nothing may be restored, or the pods cannot be isolated."""
-    foreign = destination.foreign_objects(method)
+    foreign = destination.foreign_objects(backup)
     if not foreign or destination.runs_nothing:
-        return Safeguards(method.leave_out({}))
+        return Safeguards(backup.leave_out({}))
 
     unsafe = kinds.left_out(foreign, exemptions.allow_kinds, isolated=exemptions.isolated)
-    left_out = method.leave_out(unsafe)
-    if method.restorable and method.restorable.keys() <= left_out.keys():
+    left_out = backup.leave_out(unsafe)
+    if backup.restorable and backup.restorable.keys() <= left_out.keys():
         raise Inconclusive(
             "nothing was restored, because each object of the backup is excluded or may have effects outside the copy",
-            value=listed(sorted({key.qualified for key in method.restorable})),
+            value=listed(sorted({key.qualified for key in backup.restorable})),
             remedy="allow the kinds whose copies can do no harm, with allow_kinds, allowKinds or --allow-kind",
         )
     if not exemptions.isolated:

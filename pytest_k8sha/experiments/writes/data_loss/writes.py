@@ -7,6 +7,9 @@ from enum import StrEnum
 
 from pytest_k8sha.core.errors import K8shaError
 
+WRITE_TIMEOUT = 10.0
+"""Seconds after which a test's write counts as not acknowledged."""
+
 
 class StoreUnavailable(K8shaError):
     """A write was not acknowledged, or a read has no result. The message is the reason."""

@@ -7,9 +7,9 @@ from types import SimpleNamespace
 import pytest
 
 from pytest_k8sha.core.errors import UsageError
+from pytest_k8sha.experiments.backups.manifests.apply import RestoreFailed
 from pytest_k8sha.experiments.backups.namespaces.backup import choose_method
 from pytest_k8sha.experiments.backups.namespaces.method import BackupFailed
-from pytest_k8sha.experiments.backups.restore.method import RestoreFailed
 from pytest_k8sha.systems.velero import readiness
 
 LOCATION = "BackupStorageLocation"
