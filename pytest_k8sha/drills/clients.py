@@ -138,10 +138,30 @@ class Writes(Source):
     ) -> None:
         name = f"writes to {store_name}"
         super().__init__(name, writer.samples, rate=options.rate, timeout=options.timeout)
+        self._is_sequential = _is_sequential(options)
         self.store = writer.store
         self.service = service
         self._compare = partial(service.compare, service.users) if service else writer.compare
         self._lost: set[int] = set()
+
+    def samples(self) -> list[Sample]:
+        """A store that takes one write at a time sets the pace. The writes that it delays count as missed only if it
+        fails or exceeds the timeout, since each would otherwise look like a gap that can hide an outage."""
+        samples = super().samples()
+        if not self._is_sequential:
+            return samples
+
+        paced: list[Sample] = []
+        served_until = 0.0
+        for sample in samples:
+            if sample.ok and sample.done - sample.scheduled <= self.timeout:
+                served_until = sample.done
+            elif sample.outcome is RequestOutcome.MISSED and sample.scheduled <= served_until:
+                continue
+
+            # An absent number would stand for a write in flight.
+            paced.append(sample._replace(k=len(paced)))
+        return paced
 
     def compare(self, inject: Interval) -> Loss:
         """Returns the writes that were lost since the last comparison. Raises `K8shaError` if the store cannot be
@@ -157,10 +177,14 @@ def start_ledger(options: spec.Ledger, environment: Environment, stack: ExitStac
         return _write_to_members(options, environment, stack)
 
     name, store = _store(options, environment, stack)
-    is_sequential = options.database or options.storage_class
-    threads = 1 if is_sequential else threads_for(options.rate, options.timeout)
+    threads = 1 if _is_sequential(options) else threads_for(options.rate, options.timeout)
     writer = writing(store, environment.folder.private, rate=options.rate, threads=threads)
     return Writes(name, stack.enter_context(writer), options)
+
+
+def _is_sequential(options: spec.Ledger) -> bool:
+    """Whether the ledger's store takes one write at a time."""
+    return bool(options.database or options.storage_class)
 
 
 def _is_of_failover_plan(options: spec.Ledger, environment: Environment) -> bool:

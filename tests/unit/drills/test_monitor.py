@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from types import SimpleNamespace
 from typing import TYPE_CHECKING
 
 import pytest
@@ -124,6 +125,42 @@ def test_successes_for_less_than_the_stable_period_give_no_recovery_time() -> No
 
     assert result.value
     assert (result.value.bounded, result.verdict) == (False, Verdict.INCONCLUSIVE)
+
+
+def database_writes(seconds_at: Callable[[float], float]) -> Writes:
+    """Of 100 seconds with five slots each, by one thread. ``seconds_at`` says how long a write takes."""
+    samples = []
+    free_at = 0.0
+    for k in range(1, 500):
+        due = k / 5
+        if free_at - due >= 0.2:
+            samples.append(Sample(k, due, 0.0, 0.0, RequestOutcome.MISSED))
+        else:
+            sent = max(due, free_at)
+            free_at = sent + seconds_at(sent)
+            samples.append(Sample(k, due, sent, free_at, RequestOutcome.OK))
+
+    writer = SimpleNamespace(samples=samples.copy, store=None, compare=None)
+    return Writes("the database", writer, spec.Ledger(database=True))
+
+
+@pytest.mark.parametrize(
+    ("seconds_at", "verdict"),
+    [
+        pytest.param(lambda _: 1.3, Verdict.PASSED, id="each is slow"),
+        pytest.param(lambda t: 1.5 if 70 < t < 71 else 0.01, Verdict.PASSED, id="one is slow"),
+        pytest.param(lambda t: 40 if 11 < t < 12 else 0.01, Verdict.INCONCLUSIVE, id="one hangs"),
+        pytest.param(lambda _: 2.5, Verdict.INCONCLUSIVE, id="each exceeds the timeout"),
+    ],
+)
+def test_only_a_write_that_exceeds_the_timeout_may_hide_an_outage(
+    seconds_at: Callable[[float], float], verdict: Verdict
+) -> None:
+    measured = Monitor(5)
+    measured.add(database_writes(seconds_at))
+    measured.mark(Fault("fault", 10, 10))
+
+    assert measured.measure(RTO).verdict is verdict
 
 
 def test_removing_the_fault_is_no_recovery() -> None:
