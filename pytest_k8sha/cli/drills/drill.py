@@ -61,7 +61,8 @@ def check(file: Path, cluster: tuple[str, ...], fleet: Path | None, *, as_json: 
     """Validate a drill, and show its duration and its targets. Nothing is changed.
 
     FILE is a path or the name of a bundled drill. On existing clusters, the preflight of each experiment lists the
-    pods, nodes or members that it would affect. Exit code 2 when the drill is invalid or a preflight fails.
+    pods, nodes or members that it would affect, unless it selects pods by their role in a database. Exit code 2 when
+    the drill is invalid or a preflight fails.
     """
     from datetime import timedelta
 
@@ -186,8 +187,12 @@ def _preflight(loaded: Drill) -> dict[Location, str]:
             name = loaded.cluster_name(step.cluster)
             other_side = experiment.spec.other_side if experiment else None
             involved = {name, (other_side and other_side.cluster) or name}
+
+            # Only a command in a pod tells the leader of a database, and the guard allows none.
+            pods = experiment.spec.pods if experiment else None
+            selects_by_role = pods is not None and pods.which != "any"
             try:
-                if experiment and involved <= clusters.keys():
+                if experiment and involved <= clusters.keys() and not selects_by_role:
                     engine = engine_for(clusters[name], experiment, clusters=clusters)
                     plan = Experiment(clusters[name], experiment, engine).preflight()
                     summary = f"{experiment.title}: {plan.names}"

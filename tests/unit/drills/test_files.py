@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from contextlib import nullcontext
 from pathlib import Path
 
 import jsonschema
@@ -130,6 +131,23 @@ def test_the_check_of_a_drill_shows_what_any_fault_does(
 
     assert result.exit_code == 0, result.output
     assert shown in json.loads(result.stdout)["actions"]["1.1"]
+
+
+def test_the_check_of_a_drill_asks_no_database_for_its_leader(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """That takes a command in a pod, which the read-only connection to an existing cluster refuses."""
+    clusters = nullcontext({"east": object()})
+    monkeypatch.setattr("pytest_k8sha.cli.drills.drill._existing_clusters", lambda _: clusters)
+    step = "{name: a, experiment: {action: kill, pods: {namespaces: [shop], which: leader}}}"
+    path = drill_file(
+        tmp_path, f"{LOCAL}objectives: {{rto: 1m}}\nprobe: {{api: true}}\nsteps: [{step}]"
+    )
+
+    result = CliRunner().invoke(app, ["drill", "check", str(path), "--json"])
+
+    assert result.exit_code == 0, result.output
+    assert "leader" in json.loads(result.stdout)["actions"]["1"]
 
 
 @pytest.mark.parametrize(
