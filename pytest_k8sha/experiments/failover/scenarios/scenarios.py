@@ -66,7 +66,7 @@ def lose(stage: DrillEnvironment, part: ClusterPart) -> Trial:
                 ack.member == stage.standby for ack in traffic.answers()
             ):
                 # Only then is there a member to read from.
-                with suppress(WaitTimeout):
+                with suppress(Inconclusive):
                     loss_during_fault = traffic.writes.compare(traffic.writes.users, span(fault))
                     read_back_at = clock.now()
 

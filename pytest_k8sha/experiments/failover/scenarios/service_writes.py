@@ -119,7 +119,7 @@ class ServiceWrites:
     def compare(self, client: Client, inject: Interval, ignore: Collection[int] = ()) -> Loss:
         """Returns what a client has lost, as users see it (see `LedgerWriter.compare`).
 
-        Raises `WaitTimeout` if the records cannot be read.
+        Raises `Inconclusive` if the records cannot be read.
         """
         return client.writer.compare(partial(self._read, client), inject=inject, ignore=ignore)
 

@@ -58,6 +58,7 @@ class Town(Pointed):
     sick: float = inf
     cut: bool = False
     """Whether east hears nobody."""
+    lists_books: bool = True
     left: int = 0
     """Of ten users so many are still served by east when west serves."""
     books: dict[str, dict[str, str]] = field(default_factory=lambda: defaultdict(dict))
@@ -84,6 +85,8 @@ class Town(Pointed):
             self.books.pop(book, None)
         elif asked.method == "PUT":
             self.books[book][number[0]] = asked.body.decode()
+        elif not number and not self.lists_books:
+            return Response(503)
         elif not number:
             clock.pause(0.03)  # users go on writing meanwhile
         found = self.books.get(book, {})
@@ -277,6 +280,27 @@ def test_the_mechanism_is_not_polled_during_a_failback(
     square.losses["east"] = Losing(lambda: town.switch("west"), lambda: None)
     scenarios.lose(square, cluster_faults.PATH)
     assert asking == [False]
+
+
+def test_a_standby_whose_records_cannot_be_read_does_not_end_the_trial(
+    square: Square, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The trial still has a recovery time, and users are moved back."""
+    module = "pytest_k8sha.experiments.failover.scenarios.service_writes"
+    monkeypatch.setattr(f"{module}._ANSWER_TIMEOUT", 1.0)
+    monkeypatch.setattr(f"{module}._RETRY_TIMEOUT", 0.0)
+    town: Any = square.mechanism
+
+    def lose() -> None:
+        town.lists_books = False
+        town.switch("west")
+
+    square.losses["east"] = Losing(lose, partial(setattr, town, "lists_books", True))
+
+    trial = scenarios.lose(square, cluster_faults.PATH)
+
+    assert trial.away is None
+    assert town.serving == "east"
 
 
 def test_what_a_trial_moved_and_wrote_is_in_the_journal(square: Square) -> None:
