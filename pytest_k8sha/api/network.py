@@ -22,6 +22,7 @@ from pytest_k8sha.experiments.faults.experiment import Experiment
 from pytest_k8sha.experiments.faults.namespaces import with_fields
 from pytest_k8sha.experiments.faults.network.engine import NetworkEngine
 from pytest_k8sha.experiments.faults.network.other_side import OtherSide
+from pytest_k8sha.experiments.faults.preflight import workload_key
 from pytest_k8sha.experiments.faults.selection import Nodes, Pods
 from pytest_k8sha.models.nodes.node_roles import is_control_plane
 
@@ -132,6 +133,8 @@ def _between_pods(
         other_side = {"pods": _selection(pods) if pods else None, "apiServer": API_SERVER in peers}
         fields["other_side"] = OtherSide.model_validate(other_side)
 
+    # A side can also be a single pod, or the custom resource of the other side's workload.
+    shares_workload = not set(map(workload_key, targets)).isdisjoint(map(workload_key, pods))
     subject = f"{'pod' if len(names) == 1 else 'pods'} {listed(names)}"
     return _Sides(
         fields,
@@ -139,7 +142,7 @@ def _between_pods(
         subject,
         " and ".join(words) or "the other members",
         workload,
-        is_among_members or API_SERVER in peers,
+        is_among_members or shares_workload or API_SERVER in peers,
     )
 
 
