@@ -150,7 +150,9 @@ class FaultWatch:
 
     def _other_clusters_hit(self) -> Iterator[str]:
         """Yields the node addresses of the other clusters that had a fault. `Cluster.address` returns one of them."""
-        for cluster in self._faults.keys() - {self._cluster}:
+        # A cluster that is bound to a namespace is another object with the same name.
+        own = self._cluster.name if self._cluster else ""
+        for cluster in [each for each in self._faults if each.name != own]:
             with suppress(RequestError):
                 for node in cluster.resource("v1", "Node").list():
                     for entry in value_at(node, "status.addresses") or ():

@@ -10,6 +10,7 @@ import pytest
 from pytest_k8sha.clusters.cluster import ConnectedCluster
 from pytest_k8sha.clusters.faults import InjectedFault
 from pytest_k8sha.core import clock
+from pytest_k8sha.core.model import ObjectRef
 from pytest_k8sha.experiments.probes.fault_scope import watch
 
 
@@ -82,3 +83,20 @@ def test_a_fault_counts_only_in_the_measured_cluster_and_block(monkeypatch, hit,
     found = fault_watch.doubt("service/shop")
     assert found.startswith(doubt)
     assert bool(found) is bool(doubt)
+
+
+@pytest.mark.parametrize(("hit", "counts"), [("east", False), ("west", True)])
+def test_a_call_to_a_node_counts_only_for_a_fault_in_another_cluster(monkeypatch, hit, counts):
+    """The measured object stands for east, bound to a namespace."""
+    node = {"status": {"addresses": [{"address": "192.0.2.1"}]}}
+    other = empty_cluster(hit)
+    other.resource().list.return_value = [node]
+    dependencies = MagicMock(objects=set(), outside_hosts={"192.0.2.1"})
+    monkeypatch.setattr(watch, "Dependencies", lambda *_: dependencies)
+    monkeypatch.setattr(watch.measured_test, "fixtures", {"cluster": other})
+
+    fault_watch = watch.FaultWatch(empty_cluster("east"), [OBJECTS["Service"]])
+    with fault_watch.running():
+        other.injected_faults.append(InjectedFault([ObjectRef("Pod", "unrelated")]))
+
+    assert (not fault_watch.doubt("service/shop")) is counts
