@@ -225,6 +225,7 @@ class Chaos:
         """Yields the probe for the abort condition. One that the test has passed is judged after the block; running
         traffic judges itself."""
         self._runner.orders = experiments
+        self._runner.clusters = {cluster.name: cluster for cluster in self._test.clusters}
         probe = own_probe or self._running_probe()
         self._validate_probe(probe)
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from functools import partial
@@ -38,7 +38,8 @@ class ExperimentRunner:
 
     ``abort`` is evaluated on the probe's samples. ``manual_abort`` is a manual abort, which works at any time.
     ``on_phase`` is called with each phase of each experiment. ``engines`` adds engines for more API groups (see
-    `pytest_k8sha.experiments.faults.engines.registry.engine_for`).
+    `pytest_k8sha.experiments.faults.engines.registry.engine_for`). ``clusters`` are those that a network fault can name
+    as its other side.
     """
 
     cluster: ConnectedCluster
@@ -47,6 +48,7 @@ class ExperimentRunner:
     manual_abort: Callable[[], Observation] | None = None
     on_phase: Callable[[ExperimentSpec, Phase], None] | None = None
     engines: Engines = field(default_factory=dict)
+    clusters: Mapping[str, ConnectedCluster] = field(default_factory=dict)
     reports: list[Report] = field(default_factory=list)
 
     def judged(
@@ -130,7 +132,7 @@ class ExperimentRunner:
         live = Experiment(
             self.cluster,
             order,
-            engine_for(self.cluster, order, self.engines),
+            engine_for(self.cluster, order, self.engines, clusters=self.clusters),
             abort=self.abort.of(probe) if self.abort is not None and probe is not None else None,
             manual_abort=self.manual_abort,
             on_phase=partial(self.on_phase, order) if self.on_phase else None,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from types import SimpleNamespace
 from typing import Any
 from unittest.mock import MagicMock
 
@@ -18,6 +19,7 @@ from pytest_k8sha.experiments.faults.engine import Candidates, Observation, Targ
 from pytest_k8sha.experiments.probes.fault_events import observing
 
 FAULT = build.pod_failure(build.Selected("test-1", {"app": "web"}), hold="1s")
+WEST = SimpleNamespace(name="west")
 
 
 @pytest.fixture
@@ -29,7 +31,7 @@ def calls(monkeypatch: pytest.MonkeyPatch) -> Any:
     mock.steady.return_value = Observation(holds=True, seen="ready")
     mock.observe.return_value = Observation(holds=True, seen="not ready")
     mock.recover.return_value = "deleted"
-    monkeypatch.setattr(runner, "engine_for", lambda *_: mock)
+    monkeypatch.setattr(runner, "engine_for", lambda *_, **__: mock)
     monkeypatch.setattr(experiment, "ClusterLock", MagicMock())
     return mock
 
@@ -37,7 +39,7 @@ def calls(monkeypatch: pytest.MonkeyPatch) -> Any:
 @pytest.fixture
 def chaos() -> Chaos:
     cluster = MagicMock(ceiling=Impact.DISRUPT, bound_namespace="")
-    test = MagicMock(chaos=ChaosState(), judge=Judge(), attempt=None)
+    test = MagicMock(chaos=ChaosState(), judge=Judge(), attempt=None, clusters=[WEST])
     test.ready_namespaces.return_value = ["test-1"]
     return Chaos(cluster, test)
 
@@ -57,3 +59,13 @@ def test_chaos_mesh_does_not_end_the_fault_of_a_long_block(chaos: Chaos, calls: 
 
     duration = MeshObject.of(plan.order).bounded().object["spec"]["duration"]
     assert int(duration.removesuffix("s")) > 600
+
+
+def test_an_experiment_can_name_another_cluster_of_the_test(
+    chaos: Chaos, calls: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    engine_for = MagicMock(return_value=calls)
+    monkeypatch.setattr(runner, "engine_for", engine_for)
+
+    with chaos.running(FAULT):
+        assert engine_for.call_args.kwargs["clusters"] == {"west": WEST}
