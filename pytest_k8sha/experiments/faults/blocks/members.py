@@ -126,7 +126,9 @@ class WorkloadMembers:
                 return list(map(name_of, self._named(self._ask(members))))
             if isinstance(members, str) and members not in _KEYWORDS:
                 labelled = self.cluster.resource("v1", "Pod").list(namespace, labels=members)
-                return list({*map(name_of, labelled)} & {*map(name_of, self.pods())})
+                # A pod that an enclosing fault has stopped keeps the label of its former role.
+                running = [pod for pod in self.pods() if not self._is_down(pod)]
+                return list({*map(name_of, labelled)} & {*map(name_of, running)})
             # A leader that is cut off may still claim its role, beside its successor.
             hit = [each for each in databases if not set(each.members()).isdisjoint(names)]
             return [name for database in hit for name in database.primaries()]
@@ -134,7 +136,7 @@ class WorkloadMembers:
         def has_successor() -> bool:
             try:
                 return not set(holders()) <= set(names)
-            except Inconclusive:  # nobody has the role during an election
+            except Exception:  # noqa: BLE001 - during an election, a test's client may raise anything
                 return False
 
         return has_successor

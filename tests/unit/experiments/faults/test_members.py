@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from types import SimpleNamespace
+from unittest.mock import MagicMock
 
 import pytest
 from pydantic import ValidationError
@@ -56,6 +57,27 @@ def test_a_leader_has_a_successor_even_while_it_claims_its_role(primaries, expec
     workload = WorkloadMembers(None, PODS[0], lambda: databases)
 
     assert workload.successor_test("leader", ["db-0"])() is expected
+
+
+def test_a_function_that_raises_under_the_fault_names_no_successor():
+    def leader(_):
+        raise RuntimeError("the stream has no leader")
+
+    assert not WorkloadMembers(None, PODS[0]).successor_test(leader, ["db-0"])()
+
+
+@pytest.mark.parametrize(("stopped", "expected"), [("db-1", False), ("db-2", True)])
+def test_a_stopped_pod_that_kept_the_label_is_no_successor(monkeypatch, stopped, expected):
+    pods = [{**pod, "spec": {}} for pod in PODS]
+    cluster = MagicMock()
+    cluster.resource().list.return_value = pods[:2]
+    outer = MagicMock()
+    outer.spec.spec.action = "stop"
+    outer.report.targets = [SimpleNamespace(kind="Pod", name=stopped, namespace="shop")]
+    monkeypatch.setattr(f"{WorkloadMembers.__module__}.running_on", lambda _: [outer])
+    monkeypatch.setattr(WorkloadMembers, "pods", lambda _: pods)
+
+    assert WorkloadMembers(cluster, PODS[0]).successor_test("role=primary", ["db-0"])() is expected
 
 
 @pytest.mark.parametrize("primaries", [[], ["db-0", "db-1"]])
