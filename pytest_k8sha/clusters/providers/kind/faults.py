@@ -234,7 +234,6 @@ class KindFaults:
             self._up(container)
 
         for node in self._nodes():
-            NodeDisks(self._engine).finish(node.name)
             self._inside.thaw_all(node.name)
             self._partitions.rejoin_all(node.name)
 
@@ -255,6 +254,10 @@ class KindFaults:
 
         for name in started:
             self._until_renewed(name)
+
+        # This comes last, so that a disk which cannot be unmounted does not keep the cluster down.
+        for node in self._nodes():
+            NodeDisks(self._engine).finish(node.name)
 
     def _nodes(self) -> list[NodeContainer]:
         nodes = self._engine.nodes(self._cluster)
