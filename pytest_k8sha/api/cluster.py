@@ -315,7 +315,12 @@ class Cluster(ConnectedCluster):
         if action == "signal":
             self.require_real_pods("kill")
 
-        options = {"container": container, "process": process, "signal": name, "accept": accept}
+        options: dict[str, Any] = {
+            "container": container,
+            "process": process,
+            "signal": name,
+            "accept": accept,
+        }
         with self._pod_fault(
             "kill", action, reference, namespace, members, lose_data=lose_data, **options
         ) as names:
@@ -336,7 +341,7 @@ class Cluster(ConnectedCluster):
 
         With ``lose_data``, their PersistentVolumeClaims are deleted too.
         """
-        options = {"lose_data": lose_data, "accept": accept}
+        options: dict[str, Any] = {"lose_data": lose_data, "accept": accept}
         with self._pod_fault(
             "delete_pods", "delete", reference, namespace, members, **options
         ) as names:
@@ -485,7 +490,7 @@ class Cluster(ConnectedCluster):
         the fault is undone at once. The test fails if the fault hits no pod of the workload. On a copy of a
         cluster, an empty block also fails if it leaves the workload without a ready pod.
         """
-        options = {"lose_data": lose_data, "accept": accept}
+        options: dict[str, Any] = {"lose_data": lose_data, "accept": accept}
         is_empty = caller.opens_empty_block()
         fault = self._pod_fault(
             "pod_lost", "stop", reference, namespace, members, is_empty=is_empty, **options
@@ -518,7 +523,7 @@ class Cluster(ConnectedCluster):
         Their connections stay open, and get no response. A liveness probe may restart a container meanwhile.
         """
         self.require_real_pods("frozen")
-        options = {"container": container, "process": process, "accept": accept}
+        options: dict[str, Any] = {"container": container, "process": process, "accept": accept}
         fault = self._pod_fault("frozen", "freeze", reference, namespace, members, **options)
         return must_enter("cluster.frozen", fault)
 
@@ -688,6 +693,8 @@ class Cluster(ConnectedCluster):
         reference: Reference,
         namespace: str,
         members: Members | None,
+        *,
+        is_empty: bool = False,
         **options: Any,
     ) -> Iterator[list[str]]:
         """Runs an ``action`` of experiment files on members of a workload, and yields their names. ``verb`` names the
@@ -696,7 +703,6 @@ class Cluster(ConnectedCluster):
         from pytest_k8sha.experiments.faults.blocks.members import validate
 
         self._test().permit(self, verb, Impact.DISRUPT)
-        is_empty = options.pop("is_empty", False)
         spec = pods.spec_of(verb, action, **options)
         validate(members)
 

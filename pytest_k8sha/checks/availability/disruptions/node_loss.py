@@ -301,7 +301,8 @@ def check_pod_identity(without_kubelet: NodeLossResult, judge: Judge) -> None:
         declared = math.inf if loss.declared is None else loss.declared - loss.began
         if early.hi is not None and early.hi <= declared:
             states = loss.recorder.within(loss.began, loss.declared)
-            nodes = {pod.name: pod.node for state in states for pod in _successors(affected, state)}
+            successors = [pod for state in states for pod in _successors(affected, state)]
+            nodes = {pod.name: pod.node for pod in successors}
             duplicates = ", ".join(
                 f"{name} on {node or 'no node yet'}" for name, node in sorted(nodes.items())
             )

@@ -127,19 +127,19 @@ class ServiceWrites:
         """Reads the records from the member that takes the writes: if reads are shared, another one may still have what
         the writer lost. If the writer serves no read for a while, accepts another member's response."""
         store = Store(client.records_url, self.service.header)
-        patience: clock.Deadline | None = None
+        deadline: clock.Deadline | None = None
 
         def read_from_writer() -> list[Record] | None:
-            nonlocal patience
+            nonlocal deadline
             try:
                 records = store.read()
             except Inconclusive:  # users are not served yet
                 return None
 
-            patience = patience or clock.Deadline(_RETRY_TIMEOUT)
+            deadline = deadline or clock.Deadline(_RETRY_TIMEOUT)
             latest = max(self.users.acks(), key=lambda ack: ack.settled, default=None)
             is_writer = latest is None or store.reader == latest.member
-            return records if is_writer or patience.passed else None
+            return records if is_writer or deadline.passed else None
 
         records = eventually(
             read_from_writer,

@@ -1,4 +1,4 @@
-"""Measures a partition, a delay or packet loss with TCP handshakes between the two sides, whoever injects it."""
+"""Measures a partition, a delay or packet loss with TCP handshakes between the two sides, for any engine."""
 
 from __future__ import annotations
 
@@ -129,7 +129,9 @@ class NetworkMeter(TargetsMeter):
                 else:
                     self._baseline |= {path: times for path, times in answers.items() if times}
 
-            covered = {host for path in self._baseline for host in (path.source, path.destination)}
+            sources = {path.source for path in self._baseline}
+            destinations = {path.destination for path in self._baseline}
+            covered = sources | destinations
             self._unmeasured = [target for target in sides.targets if target not in covered]
 
         # An enclosing fault explains a missing answer, but not a probe that cannot run.
